@@ -67,7 +67,11 @@ def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
 
 
 def _goodbye(journal: "Journal", number: int) -> int:
-    """Report the interruption within a time limit, unless the step has already printed its status message."""
+    """Report that signal `number` interrupted the step, and return the exit code.
+
+    Nothing is reported if the step has already printed its status message. If reporting takes too long, the process
+    exits anyway.
+    """
     from guards.core.verdict import Result
     from guards.exits import Exit
     from guards.kube.api.clock import ServerClock

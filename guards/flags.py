@@ -43,9 +43,14 @@ _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Paramet
 Model = TypeVar("Model", bound=BaseModel)
 
 DEFAULTS = "defaults"
-"""The `siteValues` YAML key for the settings that all clusters inherit or, within `canary`, all pools."""
+"""The key in the `siteValues` YAML for the settings that all clusters inherit.
+
+Under `canary`, the same key holds the settings that all pools inherit.
+"""
 ALL_POOLS = "all"
-"""The key in the `siteValues` YAML, within `hooks`, that applies to all pools."""
+"""The pool name that means "all pools" under `hooks` in the `siteValues` parameter, which holds per-cluster settings as
+YAML.
+"""
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
 
@@ -58,7 +63,11 @@ EXAMPLES = """examples:
 
 
 class BadInput(Exception):
-    """Raised for invalid input, before anything is changed. `exit` is USAGE or CONTRACT."""
+    """Raised for invalid input, before anything is changed.
+
+    `exit` is the exit code: USAGE for invalid parameters, or CONTRACT if the image is incompatible with the
+    WorkflowTemplate.
+    """
 
     def __init__(self, message: str, code: Exit = Exit.USAGE) -> None:
         super().__init__(message)
@@ -71,7 +80,7 @@ class Command:
 
     verb: str
     parameters: Parameters | BackstopParameters | RoundParameters
-    """The verb's parameters. `backstop` and `round` have their own models."""
+    """The parameters of the subcommand (`verb`). The `backstop` and `round` subcommands each have their own class."""
     kubeconfig: str | None
     context: str | None
 
@@ -115,8 +124,8 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     """Return the parameters with the empty ones filled in from this Cluster's `siteValues`.
 
-    The WorkflowTemplate cannot do this, because Argo passes a run's arguments, even empty ones, to its entrypoint and
-    its exit hook.
+    Defaults in the WorkflowTemplate would not work: Argo passes a run's arguments to the entrypoint and the exit
+    handler even if they are empty.
     """
     if not texts.get("siteValues"):
         return texts
@@ -133,10 +142,10 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
 
 @lru_cache(maxsize=4)
 def read_site_values(text: str) -> dict[str, dict[str, str]]:
-    """Parse `siteValues` into parameter values by NAMESPACE/NAME. The empty key holds those for all clusters.
+    """Parse the `siteValues` parameter into each cluster's parameter values, keyed by NAMESPACE/NAME.
 
-    `text` is the YAML that `export` writes, or the JSON of earlier releases, which already has the result's format.
-    Raise ValueError if it is invalid.
+    The key "" holds the values for all clusters. `text` is the YAML that `export` writes, or the JSON of earlier
+    releases, which needs no conversion. Raise ValueError if it is invalid.
     """
     if text.lstrip().startswith("{"):
         return _SITE_VALUES.validate_json(text)
@@ -156,7 +165,11 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
 
 
 def _as_text(name: str, value: Any) -> Any:
-    """Serialize a structured `siteValues` entry as parameter text. Return any other value unchanged."""
+    """Convert a list or mapping from `siteValues` (windows, canary, hooks or checks) to the string form of that run
+    parameter.
+
+    Return any other value unchanged.
+    """
     match name, value:
         case "windows", list():
             return "; ".join(value)

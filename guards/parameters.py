@@ -1,7 +1,8 @@
-"""The parameters of a run: workflow name, flag, environment variable, default and help.
+"""The definitions of a run's parameters, each with its Workflow parameter name, flag, environment variable, default and
+help.
 
-The WorkflowTemplate's arguments, the flags of `python -m guards` and `capi-rollout submit`, the environment
-names and the table in docs/configuration.md are all read from `KNOBS`.
+`KNOBS` lists them all. It is the source of the WorkflowTemplate's arguments, the flags of `python -m guards` and
+`capi-rollout submit`, the environment variable names and the table in docs/configuration.md.
 """
 
 import re
@@ -49,7 +50,7 @@ SCOPES: tuple[Role, Role] = (Scope.CONTROL_PLANE, Scope.WORKERS)
 
 
 class BudgetScope(StrEnum):
-    """The choice between one unavailability budget per scope and one shared by the whole cluster."""
+    """Whether the control plane and the workers each have their own unavailability budget, or share one."""
 
     SCOPE = "scope"
     CLUSTER = "cluster"
@@ -190,7 +191,10 @@ Period = Annotated[timedelta, BeforeValidator(_duration), AfterValidator(_positi
 
 
 _knob: Any = Field
-"""`Field` without type checking, so that a default can be workflow text ("30s"), validated like any other value."""
+"""Pydantic's `Field` without static type checking, so that a default can be a string such as "30s".
+
+That string is validated like any value that the Workflow passes.
+"""
 
 
 class Parameters(BaseModel):
@@ -364,7 +368,8 @@ class BackstopParameters(BaseModel):
 
 
 class RoundParameters(BaseModel):
-    """The parameters of the `round` command, whose pod shows one stage of a machine's replacement in the Argo UI.
+    """The parameters of `python -m guards round`, the pod that represents one stage of a machine's replacement in the
+    Argo UI.
 
     An invalid value raises `pydantic.ValidationError`.
     """
@@ -433,10 +438,10 @@ ASKED = tuple(knob for knob in KNOBS if not knob.own)
 """The parameters that a user or the trigger may set: the arguments of the WorkflowTemplate."""
 
 BACKSTOP_KNOBS = _knobs(BackstopParameters)
-"""The parameters of the `backstop` verb."""
+"""The parameter specifications of the `backstop` command, the periodic resync."""
 
 ROUND_KNOBS = _knobs(RoundParameters)
-"""The parameters of the `round` command, which shows one stage of a machine's replacement in the Argo UI.
+"""The parameters of the `round` command, whose pod represents a stage of a machine's replacement in the Argo UI.
 
-Only the WorkflowTemplate calls it, so it has no flags.
+Only the WorkflowTemplate calls that command, so it has no flags.
 """

@@ -78,7 +78,10 @@ class Environment:
     readings: Callable[[], Mapping[Check, Reading]] = dict
     """A non-blocking function that returns the latest health check results. A check without a result never passes."""
     tools: Tools = field(default_factory=Tools)
-    """The Secrets and talosctl program that precondition probes use. A probe that needs a missing one never passes."""
+    """The precondition probes' access to Secrets and to talosctl.
+
+    A probe never passes if it needs a Secret or talosctl and that is missing.
+    """
 
 
 POLL_AGAIN = timedelta(seconds=10)
@@ -119,8 +122,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
     """Return the preflight result, or a failure if enforce mode is on but the admission gate is not rejecting requests.
 
-    This applies to both starting and refusing a rollout: a refusal prints no pause commands, because it relies on the
-    gate.
+    The gate is tested even if preflight refuses the rollout. A refusal suggests no pause commands, because it assumes
+    that the gate blocks removals.
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
@@ -160,8 +163,9 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_conclude(environment: Environment, parameters: Parameters) -> Result:
-    """Revoke all permits, and output the arguments for the `afterRollout` hooks of the pools whose machine replacements
-    this run showed.
+    """Revoke all permits, and output the arguments for the `afterRollout` hooks.
+
+    Only the hooks of pools with at least one machine replacement in this run's Workflow are included.
     """
     cluster, clock = environment.cluster, environment.clock
     result = result_of_run(cluster, clock, parameters)
@@ -356,7 +360,8 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
 def _workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
     """Read the granted approvals and other run state from this run's Argo Workflow.
 
-    An approval is recorded only as a resumed Suspend node in the Workflow's status, which no pod may write.
+    The only record of an approval is a resumed Suspend node in the Workflow's status. Pods have no permission to write
+    that status.
     """
     if not (parameters.enforce and parameters.workflow_uid):
         return WorkflowState()
@@ -432,8 +437,9 @@ def _credential_problem(environment: Environment, parameters: Parameters) -> str
 
 
 def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
-    """Describe the unfinished Workflow that a later change of the control plane has triggered, or return None if there
-    is none.
+    """Describe the Workflow that was triggered by a newer control-plane generation than this run's.
+
+    Return None if there is no such Workflow, or if it has finished.
     """
     pools = snapshot.pools_of(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:

@@ -25,7 +25,9 @@ def printed_links() -> Iterator[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(("name", "anchor"), sorted(set(printed_links())))
-def test_printed_link_leads_to_a_page_and_not_to_a_stub(name: str, anchor: str) -> None:
+def test_every_docs_link_that_the_tool_prints_leads_to_a_real_page_and_not_to_a_redirect(
+    name: str, anchor: str
+) -> None:
     page = ROOT / "docs" / name
     assert page in MANUAL
     assert not anchor or anchor in anchors(page)
@@ -37,7 +39,7 @@ def test_page_named_by_an_earlier_release_exists(name: str) -> None:
 
 
 @pytest.mark.parametrize("stub", STUBS, ids=lambda page: page.name)
-def test_stub_is_needed_by_a_release_and_links_to_the_manual(stub: Path) -> None:
+def test_each_redirect_page_has_a_name_that_a_release_prints_and_links_to_the_manual(stub: Path) -> None:
     (line,) = stub.read_text(encoding="utf-8").splitlines()
     targets = {ROOT / "docs" / name for name in re.findall(r"\]\(([\w-]+\.md)", line)}
     assert stub.name in RELEASED_PAGES

@@ -27,6 +27,6 @@ def test_config_exports_the_hook_the_checks_and_the_folder_to_apply(tmp_path: Pa
     assert (tmp_path / "overlay/install/kustomization.yaml").exists()
 
 
-def test_hook_and_checks_equal_the_tested_examples() -> None:
+def test_hook_and_checks_in_the_first_upgrade_tutorial_equal_the_tested_examples() -> None:
     assert (ROOT / "examples/hooks/etcd_snapshot.py").read_text().endswith(HOOK)
     assert yaml.safe_load(CONFIG)["checks"] == [CHECKS["longhorn"], CHECKS["longhorn-disks"]]

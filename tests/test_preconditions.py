@@ -26,7 +26,7 @@ def recorded(*life: Object) -> Recording:
 
 
 @pytest.mark.parametrize("notes", [{}, HUNG], ids=["before its fault", "with its fault"])
-def test_machine_that_becomes_ready_despite_an_injected_hang_is_blamed_on_the_test_cluster(
+def test_machine_that_becomes_ready_despite_an_injected_hang_is_reported_as_a_test_setup_failure(
     notes: dict[str, str],
 ) -> None:
     with pytest.raises(LabFailed, match=r"^the lab did not do its part: new was born with"):
@@ -34,19 +34,21 @@ def test_machine_that_becomes_ready_despite_an_injected_hang_is_blamed_on_the_te
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_hung_machine_fixed_by_a_reboot_or_manually_is_not_blamed_on_the_test_cluster(notes: dict[str, str]) -> None:
+def test_hung_machine_fixed_by_a_reboot_or_by_hand_does_not_count_as_a_fault_of_the_test_cluster(
+    notes: dict[str, str],
+) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
     seen.check()
     assert "new" in seen.first_ready
 
 
-def test_missing_injected_fault_is_blamed_on_the_test_cluster_only_once_the_machine_has_a_node() -> None:
+def test_machine_that_comes_up_without_its_injected_fault_is_reported_as_a_test_cluster_failure() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})
 
 
-def test_scenario_that_fails_because_of_the_test_cluster_is_tried_three_times_with_warnings() -> None:
+def test_scenario_gets_three_attempts_with_warnings_if_the_test_cluster_itself_fails() -> None:
     with pytest.warns(match="waiting for a Node") as told, pytest.raises(LabFailed):
         played_well(lambda: wait_for_lab("a Node", lambda: None, 0))
     assert len(told) == 2

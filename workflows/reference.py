@@ -35,7 +35,7 @@ END = "<!-- End of the generated part. -->\n"
 
 
 def rule_reference(page: str) -> str:
-    """Return the page with the current index, tables and definitions of the rules."""
+    """Return the text of docs/rules.md with its index, tables and rule definitions regenerated from the code."""
     index = {kind: " · ".join(f"[{rule}](#{rule.lower()})" for rule in sorted(of)) for kind, of in KINDS.items()}
     page = _with_rows(page, "| Category | Entries |\n|---|---|\n", index, "{}")
     page = _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
@@ -46,17 +46,19 @@ def rule_reference(page: str) -> str:
 
 
 def troubleshooting(page: str) -> str:
-    """Return the page with the current definitions of the exit codes."""
+    """Return the text of the troubleshooting page with its exit code definitions updated from the code."""
     return _with_quotes(page, {f"exit code {code}": text for code, text in _exit_codes()})
 
 
 def hooks(page: str) -> str:
-    """Return the page with the values that hooks receive."""
+    """Return the hooks documentation page with an up-to-date table of the values that hooks receive."""
     return _with_rows(page, "| Value | Meaning |\n|---|---|\n", VALUES)
 
 
 def cli(page: str) -> str:
-    """Return the page with the current commands, checks of `doctor` and internal parameters."""
+    """Return the CLI documentation page with its generated parts updated: commands, `doctor` checks and internal
+    parameters.
+    """
     checks = {check.name: f"{check.expected} | `{check.look}`" for check in CHECKS}
     page = _with_rows(page, "| Check | Requirement | Inspect with |\n|---|---|---|\n", checks)
     header = "| Internal parameter | Default | Flag | Environment | Description |\n|---|---|---|---|---|\n"
@@ -69,7 +71,9 @@ def _with_start(page: str, generated: str) -> str:
 
 
 def _with_quotes(page: str, quotes: Mapping[str, str]) -> str:
-    """Return the page with each text quoted under its heading."""
+    """Return the Markdown page with a block quote below each heading in `quotes`, which maps a heading to the quote's
+    text.
+    """
     heading = rf"(?m)^### ({'|'.join(map(re.escape, quotes))})\n(> .*\n)?"
     return re.sub(heading, lambda found: f"### {found[1]}\n> {quotes[found[1]]}\n", page)
 

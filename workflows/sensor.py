@@ -67,7 +67,10 @@ KEYS = {
 
 _LABELLED = f'{{{{ index .Input.body.metadata.labels "{CLUSTER_LABEL}" }}}}'
 _OWNER = '{{ range .Input.body.metadata.ownerReferences }}{{ if eq .kind "Cluster" }}{{ .name }}{{ end }}{{ end }}'
-"""Go templates that read the Cluster's name from the event, by label or by owner reference."""
+"""A Go template that reads the Cluster's name from the owner references of the object in the event.
+
+`_LABELLED` reads the name from the cluster-name label instead.
+"""
 
 FILLED_IN = "set-by-the-sensor"
 
@@ -124,8 +127,9 @@ def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlan
 
 
 def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterator[Manifest]:
-    """Yield the Sensors that create a Workflow for each new generation, setting only its metadata
-    and three arguments.
+    """Yield the Argo Events Sensors that create a Workflow for each new control-plane generation.
+
+    They fill in only the Workflow's metadata and the three arguments in ARGUMENTS.
     """
     pairs = (
         (_dependency(event, source_of[event], adapter), _trigger(site, event, adapter))
@@ -160,7 +164,7 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
 
 
 def _events(site: Site) -> _Events:
-    """Return the namespace and control-plane provider adapter to watch, keyed by Argo Events event name.
+    """Map each Argo Events event name to the namespace and the control-plane provider (adapter) that it watches.
 
     Each namespace has its own event, because watching all namespaces would need a ClusterRole.
     """
@@ -200,9 +204,9 @@ def _trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
 
 
 def _fills(event: str, adapter: Adapter) -> list[events.Fill]:
-    """Return the trigger parameters that copy event values into the Workflow.
+    """Return the Sensor's trigger parameters, which copy values from the event into the new Workflow.
 
-    Argo Events addresses arguments by position.
+    They refer to the Workflow's arguments by index, because Argo Events cannot select them by name.
     """
     cluster = _LABELLED if adapter.labelled else _OWNER
     described = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)

@@ -59,8 +59,9 @@ CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.cluste
 ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
 CONTROL_PLANE_DONE = "'{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
 STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
-"""Argo condition for starting the workers: the control-plane step did not end the run early, as it does if a newer run
-supersedes this one during a wait.
+"""The Argo condition for starting the workers: true unless the control-plane step ended the run early.
+
+That happens, for example, if a newer run supersedes this one while it waits.
 """
 
 
@@ -93,7 +94,10 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
 
 
 def _call(name: str, template: Script | Steps, *conditions: str) -> None:
-    """Add a step with `continueOn`, because the report step sets the run's exit code and message."""
+    """Add a step whose failure does not stop the Workflow (`continueOn`).
+
+    The final report step sets the run's exit code and message.
+    """
     mode = {ENFORCED: pasted(output_of("preflight", ENFORCED, "1")), AGAIN: "false"}
     arguments = mode if isinstance(template, Steps) else None
     Step(name=name, template=template, arguments=arguments, when=" && ".join(conditions) or None, continue_on=TOLERATED)

@@ -30,9 +30,11 @@ class Monitor:
         return self._latest.copy()
 
     def follow(self, stop: threading.Event) -> Mapping[Check, Reading]:
-        """Return the latest readings. The first call starts one thread per check, which runs until `stop` is set.
+        """Return the latest result of each health check. The first call starts one thread per check, which runs until
+        `stop` is set.
 
-        No thread starts before the first poll, because the step's clock is set from the API server's first response.
+        The threads need the step's clock, which is set from the API server's first response. So they must not start
+        before the first poll.
         """
         for check in () if self._started else self.evaluators:
             threading.Thread(target=self._repeat, args=(check, stop), name=f"check {check}", daemon=True).start()

@@ -34,7 +34,7 @@ class Outcome:
 
 
 class Unusable(Exception):
-    """A check's credential is missing or refused. The message quotes nothing of its content."""
+    """Raised if a health check's credential is missing or invalid. The message never quotes the credential."""
 
 
 def counted(failing: list[str], total: int, noun: str) -> Outcome:

@@ -84,7 +84,7 @@ def judge(answer: Response, url: str) -> Outcome:
 
 
 def _incomplete(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
-    """Return the first marker of an incomplete result, with its value."""
+    """Return the first response field or header that marks the result as incomplete, as `name: value`, or None."""
     fields = (*body.items(), *body["data"].items(), *((name, _header_value(text)) for name, text in headers.items()))
     markers = (f"{name}: {json.dumps(value)}" for name, value in fields if value and _INCOMPLETE.search(name))
     return next(markers, None)

@@ -70,7 +70,10 @@ class WorkloadCluster:
 
 
 def require_read_only(client: Client, where: str) -> None:
-    """Refuse a copy of an admin kubeconfig, whatever its Secret is called."""
+    """Raise Unusable if the kubeconfig has more rights than a health check needs.
+
+    This catches a copy of an admin kubeconfig, whatever its Secret is called.
+    """
     for verb, resource in TOO_MUCH:
         if client.allowed(verb, "", resource, ""):
             raise Unusable(f"{where} may {verb} {resource}; expected a read-only kubeconfig (docs/checks.md)")

@@ -9,14 +9,17 @@ from guards.core.run_state import Rank, RunState
 from guards.core.verdict import Wait
 
 LONGEST_GAP = timedelta(minutes=5)
-"""The most time that counts as elapsed between the last Lease renewal and the next pod's first poll."""
-SHARPEST = timedelta(seconds=30)
-"""The tolerated clock skew between successive pods.
+"""The longest gap between two pods that counts toward a run's timers.
 
-A pod that appears to start more than this before the last Lease renewal is assumed to have a different clock.
+The gap lasts from the old pod's last Lease renewal to the new pod's first poll.
+"""
+SHARPEST = timedelta(seconds=30)
+"""The tolerated difference between the clocks of two successive pods of a run.
+
+If a new pod's time is earlier than the last Lease renewal by more than this, its clock is assumed to be different.
 """
 UNANSWERED = timedelta(days=14)
-"""The time after which a run that waits for an operator counts as inactive for the CapiRolloutHeld alert."""
+"""How long a suspended run that waits for an operator still counts as active for the CapiRolloutHeld alert."""
 
 
 def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
@@ -61,11 +64,11 @@ def same(one: RunState, other: RunState) -> bool:
 
 
 def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
-    """Return the run state for a new pod, with timestamps adjusted for the gap since the last Lease renewal.
+    """Return the run state for a new pod, adjusted for the gap since the previous pod last renewed the Lease.
 
-    The gap was not observed, and the API server's clock may have been set during it. A long gap therefore counts as
-    LONGEST_GAP and a negative one as zero, and all timestamps shift by the uncounted part. Object ages and
-    unreachability timers then restart.
+    No pod polled during the gap, and the API server's clock may have been changed. A gap therefore counts as at most
+    LONGEST_GAP and at least zero. All timestamps are shifted by the part that does not count. After such an implausible
+    gap, object ages and the timers for unreachable machines also restart.
     """
     if memory.suspended_until is not None:
         return replace(memory, suspended_until=None)

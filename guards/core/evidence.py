@@ -1,4 +1,4 @@
-"""Data types for one round of Talos API queries to the machines. The remediation rules evaluate them."""
+"""Data types for the results of querying the machines through the Talos API. The remediation rules evaluate them."""
 
 import re
 from collections.abc import Mapping
@@ -14,7 +14,10 @@ class NoAnswer(StrEnum):
     UNREACHABLE = "unreachable"
     """The connection failed or was reset, or the response timed out."""
     UNKNOWN_AUTHORITY = "unknown authority"
-    """The machine's certificate has an unknown CA: it is in maintenance mode, or the cause cannot be determined."""
+    """The machine's certificate is signed by an unknown CA.
+
+    Either the machine is in Talos maintenance mode, or the client could not find out why the CA differs.
+    """
     FOREIGN = "foreign"
     """The address belongs to a non-Talos host or another cluster's machine, so this machine's state is unknown."""
     DENIED = "denied"
@@ -46,7 +49,7 @@ class Answer:
     boot_time: int
     """The kernel's boot time in Unix seconds (SystemStat). It shifts when the machine's clock is set."""
     up_for: timedelta
-    """The kernel's uptime, derived from CPU time and therefore independent of any clock."""
+    """The kernel's uptime, computed from the CPU time counters. Setting the machine's clock does not change it."""
     stage: str
     """The machine's MachineStatus stage.
 
@@ -103,10 +106,10 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The responses from querying every machine once through the Talos API, by Machine UID."""
+    """The results of asking every machine once for its status through the Talos API, by Machine UID."""
 
     begun_at: datetime
-    """The time just before the first query was sent. No response in the round is older."""
+    """The time just before the first of these Talos API queries was sent. None of the responses is older."""
     machines: Mapping[str, Answer | Unanswered]
     etcd: Mapping[str, EtcdView | Unanswered]
     """The etcd status by Machine UID, for control-plane machines only."""

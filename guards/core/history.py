@@ -25,9 +25,9 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The event for the first poll of a step's attempt.
+    """The event that marks the first poll of a step, or of a retry of that step.
 
-    Machines without an event of their own at this time are Ready or gone.
+    Any machine that has no event with the same timestamp was Ready or already gone.
     """
 
     type: ClassVar[str] = "start"

@@ -45,7 +45,7 @@ class Claim:
     hosts: frozenset[str]
     """The names of the hosts that this machine could use once they are free, excluding those reserved for others."""
     machine: str = ""
-    """The name of the waiting Machine. Empty unless it is in the Cluster's namespace."""
+    """The name of the Machine that is waiting for a host. Empty if it is not in the Cluster's namespace."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,10 @@ class Template:
     """The result of matching a pool's infrastructure template against the bare-metal hosts."""
 
     misfits: Mapping[str, Problem] = field(default_factory=dict)
-    """The reason why the pool's new machines cannot use a host even if it is free, by host name."""
+    """Maps the name of each host that does not fit the pool's new machines to the reason.
+
+    Such a host is unusable even if it is free.
+    """
     unknown: str = ""
     """The reason why the template could not be matched against the hosts. Empty if it could."""
 
@@ -65,4 +68,8 @@ class Inventory:
     hosts: tuple[Host, ...]
     waiting: tuple[Claim, ...]
     templates: Mapping[str, Template]
-    """The host matching results for each of this provider's pools that has machines to replace, by `Kind name`."""
+    """For each of this provider's pools that has machines to replace: which hosts its infrastructure template cannot
+    use.
+
+    The key is the pool's `Kind name`.
+    """

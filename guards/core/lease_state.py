@@ -41,7 +41,10 @@ class State(StrEnum):
 
 REFUSALS = 3
 REFUSED_AGAIN_AFTER = timedelta(minutes=10)
-"""The maximum number of reboots that Talos may refuse, and the delay before each retry. No other action is retried."""
+"""The delay before retrying a reboot that Talos refused, until it has refused REFUSALS times.
+
+No other action is retried.
+"""
 
 OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
 """The states in which a remediation action still awaits confirmation."""
@@ -60,7 +63,7 @@ class RemediationRecord:
     pool: str
     """The UID of the machine's pool."""
     generation: int
-    """The pool's generation when the intent was recorded."""
+    """The pool's `metadata.generation` when this record was created, just before the reboot or delete."""
     state: State
     boot_time: int = 0
     """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
@@ -73,9 +76,9 @@ class RemediationRecord:
 
     @property
     def given_back(self) -> bool:
-        """Return whether this is a reboot that Talos refused.
+        """Return whether this action is a reboot request that Talos refused.
 
-        It counts against neither the remediation budget nor the limit of one reboot per machine.
+        A refused reboot does not use up the remediation budget, or the one reboot that each machine is allowed.
         """
         return self.action is Action.REBOOT and self.state is State.REFUSED
 
@@ -91,14 +94,20 @@ class LastRun:
     workflow: str
     """The Workflow's name, for messages."""
     generations: Mapping[str, int]
-    """The last generation of each pool that the run supervised, by pool UID."""
+    """Each pool's `metadata.generation` when the run last observed it, by pool UID.
+
+    Only for pools that it supervised.
+    """
     exit: int | None
     sentence: str
     at: datetime
     earlier: "LastRun | None" = None
-    """An earlier failed run that covered pools which this run did not supervise, so its failure still stands."""
+    """The result of an earlier run that failed.
+
+    It is kept because this run did not supervise all of that run's pools, so the failure is still unresolved.
+    """
     commands: tuple[str, ...] = ()
-    """Shell commands that pause the rollout. They are not part of `sentence`."""
+    """Shell commands that pause the rollout. They are stored separately from the status message in `sentence`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +119,7 @@ class Pace:
     starting: timedelta | None
     """The time from the creation of a machine until it is Ready."""
     machines: int
-    """The number of machines that were measured."""
+    """The number of machines from which the typical replacement durations were calculated."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,9 +143,10 @@ class LeaseState:
 
 
 def with_history(memory: RunState, ledger: LeaseState) -> RunState:
-    """Return the run state plus earlier runs' replacement times and pools whose rollout was not confirmed complete.
+    """Return the run state with two additions from earlier runs: how long replacements took, and the pools whose
+    rollout was never confirmed complete.
 
-    Runs in watch mode record only typical durations (`Pace`), which serve as the fallback.
+    Runs in watch mode store only typical durations (`Pace`). Those are used for pools without measured times.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -145,9 +155,11 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the last failed run that covered a pool outside `pools` (UIDs), to keep as `LastRun.earlier`.
+    """Return the latest failed run that the current run does not resolve, to store as `LastRun.earlier`. None if there
+    is none.
 
-    `last` is the recorded result, which may belong to the same run.
+    A failure stays unresolved if that run had a pool that is not in `pools` (UIDs). `last` is the result stored in the
+    Lease, which may be the current run's own.
     """
     if last is None or last.run == run:
         return last.earlier if last else None
@@ -194,7 +206,10 @@ def _is(one: RemediationRecord, other: RemediationRecord) -> bool:
 
 
 def act_on(ledger: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
-    """Return the only action of this kind ever taken on the machine, or None. Refused reboots do not count."""
+    """Return the record of the machine's reboot or delete (`action`), or None.
+
+    Each action is taken at most once per machine, not counting reboots that Talos refused.
+    """
     return next((act for act in ledger.acts if act.uid == uid and act.action is action and not act.given_back), None)
 
 
@@ -208,9 +223,9 @@ def open_act(ledger: LeaseState) -> RemediationRecord | None:
 
 
 def spent(ledger: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
-    """Return the actions that count against the remediation budget.
+    """Return the remediation actions that count against the remediation budget.
 
-    These were taken in the last 24 h, or at their pool's current generation.
+    An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
     """
     live = {pool.uid: pool.generation for pool in snapshot.pools}
     since = snapshot.taken_at - BUDGET_PERIOD
@@ -219,9 +234,11 @@ def spent(ledger: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ..
 
 
 def pruned(ledger: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
-    """Return the Lease state without the actions that no budget counts and whose machine is gone.
+    """Return the Lease state without obsolete remediation actions.
 
-    `gone` holds the UIDs that were absent in several consecutive polls. A single absence may be an edited label.
+    An action is obsolete if its machine is gone and it no longer counts against the remediation budget. `gone` holds
+    the UIDs of machines that were absent in several consecutive polls, because a single absence may only mean that a
+    label was edited.
     """
     since = snapshot.taken_at - BUDGET_PERIOD
     counted = spent(ledger, snapshot)
@@ -230,7 +247,9 @@ def pruned(ledger: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> Lea
 
 
 def withdrawn(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
-    """Return the Lease state without an action that was intended but definitely never sent."""
+    """Return the Lease state without the record of `act`, a reboot or delete that was planned but definitely never
+    sent.
+    """
     assert act.state is State.INTENDED
     return replace(ledger, acts=tuple(a for a in ledger.acts if not _is(a, act)))
 

@@ -52,7 +52,11 @@ class MachineFacts:
     kubelet_silent: bool = False
     """Whether the kubelet does not report (Node Ready is Unknown, or no Node) although the cluster is reachable."""
     remediation_blocked_by: tuple[str, ...] = ()
-    """The reasons not to remediate this Machine: marks set by operators or by MachineHealthChecks."""
+    """The reasons not to reboot or delete this Machine.
+
+    Examples: an operator has annotated it to skip remediation, a MachineHealthCheck is already remediating it, or its
+    Node is Ready.
+    """
     version: str = ""
     """The Kubernetes version in the Machine's spec. Empty if unset."""
     goes_first: bool = False
@@ -84,7 +88,10 @@ class MachineFacts:
     has_host: bool = True
     """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
     was_paused: bool = False
-    """Whether the Machine or its Cluster is or has been paused, so that its conditions may have missed a change."""
+    """Whether the Machine or its Cluster is paused or was paused before.
+
+    Cluster API does not update conditions during a pause, so they may not show what happened to the Node meanwhile.
+    """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,9 +105,9 @@ class Machine(MachineFacts):
     Empty if it is orphaned.
     """
     foreign: str
-    """The reason why the Machine is orphaned ("has no owner", "is owned by X").
+    """The reason why the Machine belongs to no pool, such as "has no owner" or "is owned by X".
 
-    Empty if its owner chain was verified.
+    Empty if its owner references lead to a pool.
     """
     ready: Ready
     ready_reason: str
@@ -183,11 +190,15 @@ class Pool:
     unfinished: tuple[str, ...]
     """The reasons why the rollout is unfinished even if the Machines look done ("MachineSet x still has 1 replica")."""
     unknown: tuple[str, ...]
-    """The reasons why it is unknown whether the Machines are up to date ("MetalMachines of … are not granted")."""
+    """The problems that prevent telling whether the Machines are up to date, such as no permission to read
+    MetalMachines.
+    """
     min_ready: timedelta
     """The pool's `minReadySeconds`: how long a Machine must be Ready before it is Available."""
     gated: bool
-    """Whether readiness gates or `minReadySeconds` make Ready or Available mean more than "the Node is up"."""
+    """Whether the pool sets readiness gates or `minReadySeconds`, so that a Machine needs more than a Ready Node to be
+    Available.
+    """
     held_up: tuple[str, ...] = ()
     """Control plane: the failing health conditions that its provider waits for before it continues."""
     version: str = ""
@@ -199,7 +210,7 @@ class Pool:
     sets: tuple[MachineSet, ...] = ()
     """MachineDeployment: its MachineSets, oldest first."""
     template: str = ""
-    """MachineDeployment: a fingerprint of the fields whose change replaces its machines."""
+    """For a MachineDeployment, a fingerprint of the fields that trigger a rollout when they change."""
     etcd_healthy: bool = False
     """Control plane: whether the provider reports etcd as healthy."""
     blocked: str = ""
@@ -207,17 +218,20 @@ class Pool:
     provider: str = ""
     """The name of the control plane's provider, as in the `controlPlaneProvider` setting. Empty for workers."""
     removal_order: tuple[str, ...] = ()
-    """Control plane: Machine names in the provider's removal order.
+    """For a control plane: its Machine names, in the order in which the provider removes them.
 
-    If empty: marked first, then outdated, then oldest.
+    If empty, Machines annotated for deletion go first, then outdated ones, then the oldest.
     """
     expendable: tuple[str, ...] | None = None
-    """The control-plane Machines for which all other etcd members are healthy.
+    """The control-plane Machines that etcd can spare: for each one, every etcd member except its own is healthy.
 
     None if the provider does not report the health of each member.
     """
     deletions: tuple[Deletion, ...] = ()
-    """Control plane: the deletion state of each Machine, if the adapter tracks the provider's pre-terminate hook."""
+    """For a control plane: how far each Machine's deletion has come, and whether deleting it is safe for etcd.
+
+    Set only if the provider's adapter tracks the pre-terminate hook that removes the etcd member.
+    """
     ungated: str = ""
     """The reason why the installed admission policy does not cover this pool, and how to fix that.
 
@@ -228,17 +242,21 @@ class Pool:
     pending: str = ""
     """An upgrade that the topology controller has yet to apply. The pool is then unfinished, but not rolling."""
     remediating: tuple[str, ...] = ()
-    """Control plane: Machines that its provider replaces for a MachineHealthCheck, which needs no permit."""
+    """The Machines that the control-plane provider is replacing because they failed a MachineHealthCheck.
+
+    Such a replacement needs no permit. Set only for a control plane.
+    """
     joins_with_kubeadm: bool = False
     """MachineDeployment: whether its bootstrap template is a KubeadmConfigTemplate."""
     exempt: bool = False
-    """Control plane: whether the config file exempts it from the gate."""
+    """Whether this pool is a control plane that the config file exempts from the gate."""
     wrong_strategy: str = ""
     """MachineDeployment in enforce mode: the reason why its rollout strategy is unsupported and gets no permit."""
     left_to_delete: int = 0
-    """The number of outdated machines in a MachineDeployment with the OnDelete strategy, in enforce mode.
+    """The number of outdated machines that an operator must delete by hand, because the MachineDeployment's strategy is
+    OnDelete.
 
-    The rules treat these machines as up to date.
+    Set only in enforce mode. The run treats these machines as up to date.
     """
 
     def __str__(self) -> str:
@@ -280,7 +298,10 @@ class ClusterFacts:
     topology: Topology | None = None
     remote_connection_since: datetime | None = None
     control_plane_replicas: int | None = None
-    """The desired and the up-to-date replicas of the control plane, if the Cluster reports them."""
+    """The control plane's desired replica count according to the Cluster's status, or None if it is not reported.
+
+    `control_plane_up_to_date` is the up-to-date count.
+    """
     control_plane_up_to_date: int | None = None
 
     @property
@@ -319,9 +340,9 @@ class Snapshot(Facts):
     """Informational messages from the poll that do not concern a single machine ("read at v1beta1: …")."""
     health_checks: tuple[HealthCheck, ...] = ()
     server_ahead: timedelta = timedelta(0)
-    """The offset of the API server's clock from `taken_at`. Server timestamps are compared with the sum of both."""
+    """How far the API server's clock is ahead of `taken_at`. Add it to `taken_at` to compare with server timestamps."""
     whole: bool = False
-    """Whether every Kubernetes resource kind was listed from the API server for this poll, rather than cached."""
+    """True if this poll fetched every resource kind from the API server, and used no cached objects."""
     after_failure: bool = False
     """Whether the previous poll failed."""
     restored: str = ""

@@ -24,7 +24,7 @@ class Outcome:
     rule: RuleId
     status: Status
     pool: str
-    """The pool whose replacement the precondition concerns, as `Kind name`."""
+    """The pool for which the precondition was evaluated, as `Kind name`."""
     name: str
     """The name of the offending object, which a waiver `RULE/NAME` matches."""
     text: str

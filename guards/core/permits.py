@@ -12,9 +12,10 @@ MACHINE, MACHINE_SET = "Machine", "MachineSet"
 
 @dataclass(frozen=True, slots=True)
 class Permit:
-    """Permission for one write: a control-plane Machine starts to leave or to update, or a MachineSet shrinks.
+    """Permission for one API write that starts to remove or update a machine.
 
-    Two permits are equal if they admit the same write. Timestamps use the API server's clock.
+    The write either starts the removal or in-place update of a control-plane Machine, or scales a MachineSet down. Two
+    permits are equal if they allow the same write. Timestamps use the API server's clock.
     """
 
     kind: str
@@ -29,7 +30,7 @@ class Permit:
     ready: int | None = None
     """The MachineSet's `status.readyReplicas` for which the permit is valid. None for a Machine's permit.
 
-    A failure or a recovery changes which machine would be removed.
+    If a machine fails or recovers, the controller would remove a different machine, so the permit must not apply.
     """
 
     def __str__(self) -> str:
@@ -38,7 +39,9 @@ class Permit:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """An operator's permission for one Machine, one MachineSet write, one pool or the whole Cluster."""
+    """An operator's permission to bypass the gate, for one Machine, one MachineSet write, one pool or the whole
+    Cluster.
+    """
 
     kind: str
     name: str
@@ -70,7 +73,7 @@ class Gate:
     current_sets: Mapping[str, str] = field(default_factory=dict)
     """The name of each MachineDeployment's up-to-date MachineSet, by MachineDeployment name.
 
-    The admission policy keeps that MachineSet current while a permit is pending.
+    While a permit is pending, the admission policy lets no other MachineSet become the latest revision.
     """
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

@@ -10,9 +10,15 @@ from guards.core.run_state import RunState
 from guards.parameters import SCOPES, Parameters, Scope
 
 AFTER_UPDATE = timedelta(seconds=90)
-"""The settle time of an in-place update, which can report its end before the reboot that it causes is noticed."""
+"""How long to wait after an in-place update reports that it has ended.
+
+The reboot that it causes may show only later.
+"""
 KUBELET_LIMIT = timedelta(days=1)
-"""The time for which an old kubelet version is attributed to an in-place update. A Talos patch can also pin it."""
+"""How long after an in-place update a machine counts as still updating if its kubelet has the old version.
+
+There is a limit because a Talos patch can keep the kubelet at an old version for good.
+"""
 
 
 @dataclass(frozen=True)  # no slots=True: it has cached properties
@@ -35,7 +41,10 @@ class Poll(Facts):
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
-        """Return the run's scopes up to and including this one: MachineSets wait for a stable control plane."""
+        """Return the run's scopes (control plane, then workers) up to and including `scope`.
+
+        The workers depend on the earlier scope, because MachineSets wait for a stable control plane.
+        """
         return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
 
     @property
@@ -64,9 +73,10 @@ class Poll(Facts):
 
     @cached_property
     def parked(self) -> tuple[Pool, ...]:
-        """Return the MachineDeployments that cannot roll out (paused, or wrong strategy) but do not block the run yet.
+        """Return the MachineDeployments that the run skips for now, because they are paused or have an unsupported
+        strategy.
 
-        Such a pool is skipped while another pool has work, or while it has none itself.
+        Such a pool blocks the run only once it has work left and no other pool can make progress.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
@@ -76,8 +86,10 @@ class Poll(Facts):
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
-        """Return the paused objects that block the run, leaving out those of worker pools that the
-        run skips for now.
+        """Return the paused objects that block the run.
+
+        A paused worker pool does not block it while another pool can roll out, or while it has nothing to roll out
+        itself.
         """
         aside = {what for pool in self.parked for what in pool.paused}
         aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
@@ -89,9 +101,10 @@ class Poll(Facts):
         return asked.control_plane_timeout if scope is Scope.CONTROL_PLANE else asked.workers_timeout
 
     def remembering(self, **streaks: Any) -> "Poll":
-        """Return a copy of this poll with the given run state fields replaced, keeping its cached results.
+        """Return a copy of this poll with some fields of its run state changed.
 
-        Use it only for fields on which no cached result depends, such as counters of consecutive polls.
+        The copy keeps the values that were computed and cached for this poll. So change only fields that those values
+        do not depend on, such as counters of consecutive polls.
         """
         poll = replace(self, memory=replace(self.memory, **streaks))
         poll.worked_out.update(self.worked_out)
@@ -111,9 +124,9 @@ def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def allowed(poll: Poll, *scopes: Scope) -> int:
-    """Return how many machines of these scopes may be down at once.
+    """Return how many machines may be down at once in the control plane, the workers or both.
 
-    For the control plane this is capped at what etcd can tolerate: `maxConcurrentUnavailable` applies to all pools, and
+    The limit is `maxConcurrentUnavailable`. For the control plane alone it is capped at what etcd tolerates, because
     values above 1 are meant for workers.
     """
     limit = poll.parameters.max_concurrent_unavailable
@@ -124,9 +137,10 @@ def allowed(poll: Poll, *scopes: Scope) -> int:
 
 
 def age(instant: datetime, poll: Poll) -> timedelta:
-    """Return the age of an API server timestamp: never negative, and at most the time since the last clock jump.
+    """Return the age of a timestamp from the API server.
 
-    After a backward jump, a future timestamp has age zero: a controller whose clock did not jump may have written it.
+    The age is at most the time since the server's clock last jumped, and is never negative. After a backward jump, a
+    controller whose own clock did not jump may write future timestamps. Their age is zero.
     """
     found = poll.snapshot.server_time - instant
     if poll.memory.ages_since is not None:
@@ -191,7 +205,10 @@ def is_in_update(machine: Machine, poll: Poll) -> bool:
 
 
 def may_serve(machine: Machine) -> bool:
-    """Return whether the machine is owned by a pool, meets the required conditions and is not leaving or updating."""
+    """Return whether the machine would count as available if it were Ready.
+
+    It must belong to a pool, meet the required conditions, and not be in the middle of a removal or an in-place update.
+    """
     unmet = machine.unmet and not is_hidden(machine)  # stale conditions do not count
     return machine.deleting_since is None and not (machine.foreign or machine.updating or unmet or machine.leaving)
 
@@ -199,7 +216,7 @@ def may_serve(machine: Machine) -> bool:
 def seen_available(snapshot: Snapshot) -> frozenset[str]:
     """Return the UIDs of the available machines.
 
-    Nearly all machines are available at most polls, so checking only the rest is cheap.
+    Callers use it to skip these machines, which at most polls are nearly all of them.
     """
     return snapshot.once(_available)
 

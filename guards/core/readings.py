@@ -4,9 +4,12 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 INTERVAL = timedelta(seconds=5)
-"""The pause between two evaluations of a check."""
+"""The pause between two evaluations of the same health check."""
 FRESH = timedelta(seconds=30)
-"""The lifetime of a result, from the start of its evaluation: two timeouts, the pause between them and a margin."""
+"""How long a health check's result stays valid, counted from the start of its evaluation.
+
+It allows for two evaluations that time out, the pause between them and a margin.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,9 +18,16 @@ class Reading:
     """The time at which the evaluation began. The result is at least this recent."""
     seen: str
     passing_since: datetime | None = None
-    """The end of the first evaluation in the current series of passes. None if the latest evaluation did not pass."""
+    """The time since which the health check has passed without interruption. None if its latest evaluation did not
+    pass.
+
+    The period starts when the first passing evaluation finished.
+    """
     server_ahead: timedelta = timedelta(0)
-    """The API server's clock offset at `passing_since`, for messages."""
+    """How far the API server's clock was ahead of the step's when the health check began to pass.
+
+    Only messages use it.
+    """
     passed: tuple[datetime, datetime] | None = None
     """The start and end of the latest series of consecutive passes, kept after the series ends."""
 
@@ -26,7 +36,10 @@ class Reading:
 
 
 def after(before: Reading | None, new: Reading, passed: bool, now: datetime, server_ahead: timedelta) -> Reading:
-    """Return the new reading, continuing the series of passes unless it failed or the previous result had expired."""
+    """Return the health check's new reading, including since when the check has been passing.
+
+    That time carries over from `before` if both readings passed and `before` has not expired.
+    """
     if not passed:
         return replace(new, passed=before.passed if before else None)
     since = now

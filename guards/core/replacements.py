@@ -20,7 +20,7 @@ class Cause(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Departure:
-    """The details of a departed Machine that are passed to the `afterMachine` hooks. Unknown values are empty."""
+    """The details of a removed Machine, which are passed to the `afterMachine` hooks. Unknown values are empty."""
 
     machine: str
     node: str = ""
@@ -32,18 +32,25 @@ class Departure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replacement:
-    """The record of one replica's replacement, from the permit until the successor passes the soak time and checks."""
+    """The record of one machine's replacement.
+
+    It lasts from the permit to remove the old machine until the new one has passed its soak time and health checks.
+    """
 
     name: str
-    """The name of the Machine first replaced. If unknown, that of the new Machine or a placeholder for the replica."""
+    """The record's name: that of the original Machine that is being replaced.
+
+    If that is unknown, it is the name of the new Machine, or a placeholder for the replica.
+    """
     pool: str
     """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
     cause: Cause
     opened_at: datetime
     departed: str = ""
-    """The name of the Machine removed most recently in this replacement. Empty if none is known.
+    """The name of the Machine that was removed, or empty if unknown.
 
-    If the new Machine is removed too, the same record continues with its name here.
+    If the new Machine is also removed before the replacement finishes, the record is reused and this field names that
+    Machine.
     """
     departed_at: datetime | None = None
     """The time at which the old Machine's removal began. None while its permit is unused."""
@@ -55,13 +62,19 @@ class Replacement:
     scale_down: bool = False
     """Whether the replica was removed by a scale-down, so that there is no successor."""
     was_ready: bool = False
-    """Whether the successor's Node has or may have been Ready, so that it may hold data."""
+    """Whether the new Machine's Node was ever Ready, or might have been. If so, it may hold data."""
     node_changed_at: datetime | None = None
-    """The new Node's last Ready transition time, up to which the Node is known never to have been Ready."""
+    """The `lastTransitionTime` of the new Node's Ready condition, recorded while that Node has never been Ready.
+
+    If a later poll finds the same time, the Node was not Ready in between either.
+    """
     available_at: datetime | None = None
-    """When the soak time and `stableFor` start; None while the successor is missing or unavailable."""
+    """The time at which the new Machine became available.
+
+    The soak time and the health checks' `stableFor` periods start then. None while it is missing or unavailable.
+    """
     permitted: Departure | None = None
-    """The `afterMachine` hook input for the Machine that has a permit but is not being removed yet.
+    """The values to pass later to the `afterMachine` hooks of the Machine whose removal is permitted but has not begun.
 
     None if there is no such Machine or no such hook.
     """
@@ -86,10 +99,15 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """A Cluster's unfinished machine replacements, and the list of machines used to detect new ones."""
+    """A Cluster's unfinished machine replacements, and its last known Machines, which reveal when another replacement
+    starts.
+    """
 
     replacements: tuple[Replacement, ...] = ()
     roster: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The Machines that may hold data, by pool key. A replacement record is created when one leaves this set."""
+    """The Machines that may have data on their disks, for each pool.
+
+    When a Machine disappears from this set, a record is created to track its replacement.
+    """
     cluster_uid: str = ""
     """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""

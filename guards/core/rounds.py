@@ -1,6 +1,7 @@
-"""Data types for rounds: the groups of Workflow steps that show each machine's replacement and run its hooks.
+"""Data types for rounds. A round is the group of Workflow steps that shows one machine's replacement and runs its
+hooks.
 
-The supervising step publishes them in the Lease, and reads their state from the Argo Workflow.
+The `control-plane` or `workers` step writes the rounds to the Lease, and reads their state from the Argo Workflow.
 """
 
 from collections.abc import Mapping
@@ -13,9 +14,9 @@ from guards.shared.stages import Stage
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One machine's replacement as shown in the Argo Workflow, from its selection to completion.
+    """One machine's replacement as shown in the Argo Workflow, from the machine's selection to completion.
 
-    The stage only moves forward.
+    It passes through stages such as `prepare`, `replace` and `soak`, and never returns to an earlier one.
     """
 
     number: int
@@ -24,20 +25,24 @@ class Round:
     """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
     stage: Stage
     since: datetime | None = None
-    """The time at which the current stage began, by the API server's clock.
+    """The time at which the current stage of the machine's replacement began, by the API server's clock.
 
-    Once the round is finished, this is cleared, as are `stages` and `calls`.
+    It is cleared after the last stage, as are `stages` and `calls`.
     """
     record: str = ""
     """The name of the machine's replacement record in the RolloutPermit. Empty until its removal has begun."""
     stages: tuple[Stage, ...] = ()
     """The optional stages of the replacement, such as soak or checks, that appear as separate Argo Workflow nodes."""
     calls: Mapping[Phase, str] = field(default_factory=dict)
-    """The hooks to run at the current stage and their inputs, by phase, encoded by
-    `guards.shared.hooks.encode_call`.
+    """The hooks to run now for this machine, by hook phase such as `beforeMachine`.
+
+    Each value holds the hooks' names and inputs, encoded by `guards.shared.hooks.encode_call`.
     """
     abandoned: str = ""
-    """The reason why the Workflow stopped showing this machine's replacement before it was complete, or empty."""
+    """The reason why this machine's Workflow steps ended before its replacement was complete. Empty if they did not.
+
+    For example, another machine now goes first.
+    """
 
     @property
     def finished(self) -> bool:
@@ -61,12 +66,18 @@ class Display:
     """The state of the per-machine steps (rounds) and their hooks, as read from the run's Argo Workflow."""
 
     active: bool = False
-    """Whether the Workflow is running the per-machine steps that this supervising step requests. Hooks need that."""
+    """Whether the Workflow is running the per-machine steps that accompany the `control-plane` or `workers` step.
+
+    Hooks cannot run without them.
+    """
     shown: int = 0
-    """The sequence number of the latest machine replacement (round) that has an Argo node in the Workflow."""
+    """The sequence number of the latest machine replacement for which Argo has created Workflow steps."""
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
-    """The sequence numbers of the machine replacements (rounds) whose Argo node failed. They run no further hooks."""
+    """The sequence numbers of the machine replacements that the Argo Workflow shows as failed.
+
+    No further hooks run for them.
+    """
     templates: frozenset[str] = frozenset()
     """The names of the Workflow's templates; empty if unknown."""
     full: bool = False

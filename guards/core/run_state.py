@@ -1,7 +1,7 @@
-"""The run state: one immutable value accumulated from earlier polls by `guards.core.rollout.advance`.
+"""The run state: what a run remembers from earlier polls, as one immutable value.
 
-A restarted pod restores the part that cannot be rebuilt from the cluster (`guards.core.checkpoint`). Each field
-declares whether it is persisted, so that a new field cannot be overlooked.
+`guards.core.rollout.advance` updates it at each poll. What a restarted pod cannot rebuild from the cluster is persisted
+(`guards.core.checkpoint`). Each field must declare whether it is persisted, so that a new field cannot be overlooked.
 """
 
 from collections.abc import Mapping
@@ -79,7 +79,9 @@ class Milestone:
 
 @dataclass(frozen=True, slots=True)
 class Handover:
-    """A G3 handover: one control-plane machine is deleting while the previous machine's successor is still starting."""
+    """An overlap in the control plane: one machine is deleting while the replacement of the previous one is still
+    starting. Budget rule G3 tolerates this for a limited time.
+    """
 
     deleting: str
     """The UID of the deleting Machine."""
@@ -87,24 +89,33 @@ class Handover:
     since: datetime
     """The time at which the deletion began, on the pod's clock."""
     inferred: bool = False
-    """Whether the handover was inferred from stale conditions during an outage.
+    """Whether this overlap of a deleting and a starting machine was not observed, but inferred from stale conditions
+    during an outage.
 
-    `deleting` is empty if that machine was already gone.
+    In that case `deleting` is empty if the deleted machine was already gone.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class Attempts:
-    """A pool's best rollout progress so far and the machines created or updated since, to detect a replacement loop."""
+    """The counters that detect a replacement loop in one pool.
+
+    They record the furthest that the rollout has got, and how many machines were created or updated since then.
+    """
 
     revision: str
     """The pool's generation and current MachineSet, which identify the rollout's target."""
     backlog: int
-    """The least remaining work seen so far: outdated machines plus replicas without a Ready, up-to-date machine."""
+    """The smallest backlog that the pool has had so far.
+
+    The backlog is the number of outdated machines, plus the replicas that have no Ready, up-to-date machine.
+    """
     created: int = 0
-    """The number of machines that were starting when the pool's rollout last advanced, or were created since."""
+    """The number of new machines tried since the pool's rollout last advanced, including those that
+    were starting then.
+    """
     updates: int = 0
-    """The number of polls that saw an in-place update start or end since the pool's rollout last advanced."""
+    """The number of polls that saw an in-place update start or end since the pool's rollout last made progress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +131,7 @@ class Pin:
     template: str = ""
     """The pool's template fingerprint (`Pool.template`). Set in enforce mode only."""
     idle: bool = False
-    """Whether the pool has had no machine to replace in this run."""
+    """True if none of the pool's machines has needed replacement since the run began."""
     unfilled: int = 0
     """The number of replicas added by a scale-up that have not had a Ready machine yet."""
 
@@ -130,16 +141,16 @@ class WorkflowState:
     """The state read from the run's own Argo Workflow."""
 
     approved: frozenset[str] = frozenset()
-    """The IDs of the manual approval points that an operator has approved."""
+    """The IDs of the approval requests that an operator has granted."""
     can_suspend: bool = True
     suspended: bool = False
-    """Whether the Workflow is suspended with Argo's Suspend. Unlike the other fields, this is read at each poll."""
+    """Whether the Workflow is suspended, as by `argo suspend`. Only this field of the class is reread at every poll."""
     has_slot: bool = False
     """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
     display: Display = field(default_factory=Display)
-    """The state of the Workflow's per-machine steps and their hook results.
+    """The state of the Workflow steps that show each machine's replacement, and the results of their hooks.
 
-    Reread while a permit or hook is awaited.
+    It is read again while the run waits for a permit or a hook.
     """
 
 
@@ -155,16 +166,23 @@ class RunState:
     restored: str = lasting(default="")
     """The evidence that the management cluster was restored from a backup. Empty if there is none."""
     forgetful: bool = lasting(default=False)
-    """Whether an earlier pod of this run failed to persist all of its state."""
+    """Whether part of the run state was lost, because an earlier pod of this run could not store all of it in the
+    Lease.
+    """
 
     # the API server's clock (guards.core.rollout.tracking.clock_skew)
     server_ahead: timedelta | None = passing(default=None)
-    """The API server's clock offset at its last jump, or at the first poll."""
+    """How far the API server's clock was ahead of the pod's at the first poll or, if it has jumped,
+    at its last jump.
+    """
     ages_since: datetime | None = lasting(default=None)
     """The time of the latest clock jump. Ages derived from server timestamps are capped at the time since then."""
     jumping_since: datetime | None = lasting(default=None)
     calm: Streak | None = passing(default=None)
-    """The consecutive polls without a clock jump, while the clock still counts as jumping."""
+    """The consecutive polls since the API server's clock last jumped.
+
+    After enough of them, the clock counts as stable again.
+    """
 
     # connectivity and last known status (guards.core.rollout.tracking.connectivity)
     seen: Mapping[str, bool] = passing(default_factory=dict)
@@ -177,7 +195,10 @@ class RunState:
     """The time of the last poll outside an outage, on the API server's clock."""
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """The consecutive polls since the workload cluster became reachable again, until the outage counts as over."""
+    """The streak of polls that have reached the workload cluster after an outage.
+
+    Kept until the outage counts as over.
+    """
 
     # machines and pools
     handover: Handover | None = lasting(default=None)
@@ -189,7 +210,7 @@ class RunState:
     down_before: frozenset[str] = lasting(default=frozenset())
     """The UIDs of the machines that were down, and not merely starting, at the run's first poll."""
     silent_since: Mapping[str, datetime] = lasting(default_factory=dict)
-    """The time since which each machine's Talos API has been unreachable in consecutive query rounds, by UID."""
+    """The time since which each machine has failed to answer every Talos API query, by Machine UID."""
     asked_at: datetime | None = passing(default=None)
     """The time of the latest round of Talos API queries."""
     updated: frozenset[Scope] = lasting(default=frozenset())
@@ -206,7 +227,10 @@ class RunState:
     waits: tuple[Wait, ...] = lasting(moves=True, server_time=True, default=())
     """The intentional delays, such as soak time, health checks or approval, pending at the latest poll."""
     waiting_since: datetime | None = lasting(default=None)
-    """The time since which only intentional delays, such as soak or approval, have held the step up. Otherwise None."""
+    """The time at which the step began to wait only for intentional delays, such as soak time or approval.
+
+    None if the step is not in such a wait.
+    """
     waited: timedelta = lasting(default=timedelta(0))
     """The total time that the run has spent on intentional delays, such as soak or approval,
     excluding the current one.
@@ -217,60 +241,78 @@ class RunState:
     That version stored no replacement records.
     """
     held_since: datetime | None = lasting(server_time=True, default=None)
-    """The time since which there has been a wait that may need an operator (guards.core.rollout.tracking.attention)."""
+    """The time since which the run has been blocked by something that may need an operator.
+
+    See guards.core.rollout.tracking.attention.
+    """
     stable_at: datetime | None = passing(default=None)
-    """The time at which the awaited `stableFor` period was first due to end, on the API server's clock."""
+    """The time at which the health checks were originally expected to complete `stableFor`, on the API server's clock.
+
+    A later end shows that the `stableFor` period has restarted.
+    """
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
-    """The start and end of the latest period of consecutive passes, for each check with `skipForRepair`."""
+    """For each health check with `skipForRepair`, the start and end of the latest period in which it kept passing."""
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
     """The time at which a suspended run's next pod is due. None if the run is not suspended."""
     suspended_approval: str = lasting(default="")
-    """The ID of the pending Argo approval node if the Workflow was also suspended manually meanwhile, else empty.
+    """The ID of the Argo node that awaits approval, if a user has also suspended the whole Workflow. Otherwise empty.
 
-    See guards.core.rollout.standby.
+    Resuming the Workflow then completes that node, which must not count as an approval. See
+    guards.core.rollout.standby.
     """
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
-    """The time of the latest poll that confirmed each successor as never Ready (guards.core.gate.tracking)."""
+    """For each replacement Machine, the last time a poll confirmed that it had not yet been Ready.
+
+    See guards.core.gate.tracking.
+    """
     control_plane_size: int = lasting(default=0)
     """The largest number of machines seen in a control plane of an unsupported kind."""
     workflow: WorkflowState = passing(default=WorkflowState())
     replacing_since: Mapping[str, datetime] = lasting(server_time=True, default_factory=dict)
-    """The departure time of the machine whose replacement is in progress, by pool UID."""
+    """The time at which each pool's current machine replacement began with the old machine's removal, by pool UID."""
     replacement_times: Mapping[str, tuple[timedelta, ...]] = lasting(default_factory=dict)
     """The durations of each pool's latest replacements, keyed by `Kind name`. The next run inherits them."""
     observes: bool = passing(default=False)
-    """Whether a read-only CLI command built this state, and so shows the stored `waits` instead of evaluating them."""
+    """True if a read-only CLI command built this state.
+
+    Such a command shows the delays that the run stored in `waits`, and does not evaluate them again.
+    """
 
     # rounds (guards.core.rollout.agenda)
     rounds: tuple[Round, ...] = lasting(server_time=True, default=())
     rounds_ended: bool = lasting(default=False)
-    """Whether the supervising step is about to exit and will request no further per-machine Workflow steps."""
+    """Whether the step that supervises the rollout is about to exit, so that no more machines get their own Workflow
+    steps.
+    """
 
     # notifications and counters
     replaced: int = lasting(moves=True, default=0)
     """The number of replacements that became Ready during this run (guards.core.rollout.tracking.replacements)."""
     updated_machines: int = lasting(moves=True, default=0)
-    """The number of machines that were Ready again after an in-place update in this run."""
+    """The number of machines that finished an in-place update and became Ready again during this run."""
     sizes: Mapping[str, int] = lasting(default_factory=dict)
     """The replicas of each pool at the first poll, by pool UID."""
     arriving: frozenset[str] = lasting(default=frozenset())
     """UIDs of the machines that were still starting at the first poll."""
     most_down: int = lasting(moves=True, default=0)
-    """The largest number of machines of one budget that were not Ready at the same poll."""
+    """The peak number of machines that were not Ready at once, counted separately for each unavailability budget."""
     workers_violation: str = lasting(default="")
-    """The first budget violation of the workers in a control-plane run. That run fails when it is finished."""
+    """The first budget violation seen among the workers during a run that supervises only the control plane, or empty.
+
+    The run continues, but fails at its end.
+    """
     told: Mapping[str, bool] = lasting(default_factory=dict)
     """The delivery status of each notification by ID: True if acknowledged, False if sent without confirmation."""
 
     # streaks of consecutive polls
     looked_at: datetime | None = passing(default=None)
     steady: Streak | None = passing(default=None)
-    """The consecutive polls with connectivity and a stable clock. Remediation requires a minimum of these."""
+    """The current series of polls without an outage or a clock jump. Remediation waits until it is long enough."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """How long each debounced condition has held, keyed by its name and its budget or scope.
+    """How long each condition that must last for several polls has been true.
 
-    See guards.core.rollout.tracking.debounce.
+    The key is the condition's name and the budget or scope that it concerns. See guards.core.rollout.tracking.debounce.
     """
 
 

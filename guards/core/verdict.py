@@ -12,7 +12,7 @@ from guards.shared.text import cut, printable
 
 
 class Decision(StrEnum):
-    """The outcome of preflight or of a wait. The Workflow continues only on ROLL."""
+    """The outcome of the `preflight` or `wait` step. The Workflow continues with the rollout only if it is ROLL."""
 
     ROLL = "roll"
     SUPERSEDED = "superseded"
@@ -44,7 +44,10 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """A deliberate reason to withhold a permit, or to delay the end of a step (guards.core.gate.waits)."""
+    """An intentional delay, such as soak time or an approval, that postpones a permit or the end of a step.
+
+    See guards.core.gate.waits.
+    """
 
     rule: RuleId
     reason: str
@@ -53,21 +56,28 @@ class Wait:
     until: datetime | None = None
     """The time at which the wait ends on the API server's clock. None if unknown."""
     suspends: bool = False
-    """Whether the wait needs no pod.
+    """Whether the Workflow can be suspended during this wait, instead of keeping a pod running.
 
-    The run is then suspended until `until` or, if that is None, until it is resumed.
+    The suspension lasts until the time in `until`. If that is None, it lasts until the Workflow is resumed.
     """
     key: str = ""
-    """The key that deduplicates notifications about this wait. If empty, it is derived from the next removal.
+    """The key that deduplicates notifications about this wait. If empty, a key is derived from the next removal.
 
-    For an approval, it lists the space-separated approval points that resuming the Workflow approves.
+    If the run waits for approval, the key also states what resuming the Workflow approves: a space-separated list of
+    `spec:approval point` entries.
     """
     command: str = ""
     """A command that an operator can run to end the wait."""
     pool: str = ""
-    """The pool that is waiting, as `Kind name`. Filled in by `guards.core.gate.waits.waits`, as is `before`."""
+    """The pool that is waiting, as `Kind name`.
+
+    The function `guards.core.gate.waits.waits` sets this field and `before` after the Wait is created.
+    """
     before: str = ""
-    """The names of the machines whose removal is delayed. Empty if the wait follows the pool's last removal."""
+    """The names of the machines whose removal is delayed.
+
+    Empty if no machine is left to remove, as during the soak time after the pool's last replacement.
+    """
     urgent: bool = False
     """Whether an operator is paged immediately."""
 
@@ -91,9 +101,12 @@ class Approval:
     key: str
     resumed: bool = False
     rejected: bool = False
-    """Whether someone failed the approval node without stopping the Workflow."""
+    """Whether the approval was rejected: its Argo Suspend node failed, although the Workflow was not being stopped."""
     void: bool = False
-    """Whether this approval request is invalid, so that it approves nothing however its Argo node ends."""
+    """Whether this approval request was cancelled by the run or copied from another Workflow.
+
+    It then approves nothing, even if its Argo node is resumed.
+    """
 
     @property
     def pending(self) -> bool:
@@ -119,11 +132,14 @@ class Verdict:
     counts: tuple[str, ...] = ()
     """The machine counts, as one line per budget."""
     relist: bool = False
-    """Whether the next poll must relist every kind, regardless of watch events."""
+    """Whether the next poll must list all Kubernetes kinds again, even those for which no watch reported a change."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are not part of `sentence`."""
     suspension: Wait | None = None
-    """The reason to suspend the run, such as a pending approval, if the step exits with code 0 but is unfinished."""
+    """The wait, such as a pending approval, for which the run is to be suspended.
+
+    Set if the step exits with code 0 although its rollout is unfinished.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,19 +149,28 @@ class Result:
     exit: Exit
     sentence: str
     decision: Decision | None = None
-    """Preflight's decision. For a whole run: why there was nothing to do, or None if it supervised a rollout."""
+    """The decision of the preflight step, such as `converged`.
+
+    In the result of a whole run, it is the reason why there was nothing to do, or None if the run supervised a rollout.
+    """
     seen_at: datetime | None = None
     """The time of the poll that produced this result, or None if there was no poll."""
     commands: tuple[str, ...] = ()
-    """Shell commands that pause the rollout. Only `run_step` also appends them to `sentence`."""
+    """Shell commands that pause the rollout.
+
+    They are not part of `sentence`, except in the result that `run_step` returns.
+    """
     suspension: Wait | None = None
-    """The reason to suspend the run and repeat the step later, if it exited with code 0 but is unfinished."""
+    """The reason to suspend the run and repeat the step later.
+
+    Set if the step exited with code 0 without finishing its work.
+    """
     resume_in: timedelta | None = None
     """The duration of the suspension. None if an operator must end it."""
 
     @property
     def reason(self) -> str:
-        """The status message without the commands."""
+        """The status message without the suggested commands for pausing the rollout."""
         return self.sentence.removesuffix(_brake(self.commands))
 
     @property
@@ -154,7 +179,10 @@ class Result:
         return self.reason.removesuffix(".") + _brake(self.commands) if self.commands else self.sentence
 
     def text_within(self, limit: int) -> str:
-        """Return `text` in at most `limit` bytes. The message is shortened first, by half at most."""
+        """Return `text`, the status message plus any pause commands, cut to at most `limit` bytes.
+
+        The message is shortened first, but not below half of `limit`. Then the commands are cut.
+        """
         room = max(limit - len(_brake(self.commands)), limit // 2)
         shorter = replace(self, sentence=cut(printable(self.reason, room), room))
         return cut(printable(shorter.text, limit), limit)

@@ -67,7 +67,10 @@ KIND_NAME = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
 def no_infrastructure(group: str, kind: str) -> str | None:
-    """Return why this group and kind cannot be an infrastructure machine, or None if it may be granted and read."""
+    """Return why this group and kind cannot be an infrastructure machine, or None if they can.
+
+    Only then may the kind be read, or be added to an RBAC Role.
+    """
     if not INFRASTRUCTURE_GROUP.fullmatch(group):
         return f"its group is {group!r}, expected one like {INFRASTRUCTURE}"
     if not KIND_NAME.fullmatch(kind) or kind == "Secret":

@@ -29,7 +29,7 @@ _PROVISIONING = ("waiting for infrastructure", "no node yet")
 def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     """Split a status message into its reason and its pause commands. Truncated commands are dropped.
 
-    This also reads Argo's node message when a step of this release left no outputs.
+    The current release needs this too: if a step left no outputs, the message of its Argo node is parsed.
     """
     found = _BRAKE.search(message)
     reason = _BRAKE.sub(lambda brake: "." if message.startswith(" ", brake.end()) else "", message)
@@ -81,11 +81,15 @@ def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tup
 
 @dataclass
 class _Machines:
-    """Infers machine states from old log lines, which name only the machines that are deleting or not Ready."""
+    """Infers machine states from the log lines of earlier releases, which name only the machines that are deleting or
+    not Ready.
+    """
 
     scopes: set[str]
     rolled: set[str]
-    """The scopes (control plane, workers or cluster) in which the log shows a deleting machine."""
+    """The scopes (control plane, workers or cluster) for which an earlier release's log lines name
+    a deleting machine.
+    """
     old: set[str]
     provisioned: set[str]
     states: dict[str, dict[str, State]] = field(default_factory=dict)

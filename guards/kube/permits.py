@@ -1,4 +1,4 @@
-"""Read and write a Cluster's RolloutPermit, and prove that the admission policy uses it."""
+"""Read and write a Cluster's RolloutPermit, and test with a dry-run write that the admission policy enforces it."""
 
 from guards.core.permits import Gate, Override, Permit
 from guards.kube.access import ROLLOUT_PERMIT
@@ -13,7 +13,7 @@ MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
 """The status fields sent in the dry-run update that tests whether the admission policy is active.
 
-An older CRD rejects or prunes `currentSets`, as it would the replacement records.
+`currentSets` detects an outdated CRD: one that rejects or prunes this field cannot store replacement records either.
 """
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
@@ -82,7 +82,9 @@ def write_gate(cluster: ManagementCluster, gate: Gate) -> Gate:
 
 
 def is_stored(gate: Gate) -> bool:
-    """Return whether the RolloutPermit, as last read, already has this status, so that no write is needed."""
+    """Return whether the status in `gate` equals the RolloutPermit's status as last read, so that
+    no write is needed.
+    """
     return _body(gate) == gate.stored
 
 
@@ -118,11 +120,12 @@ def with_status(gate: Gate, fields: Object) -> Object:
 
 
 def probe(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> str | None:
-    """Test the admission policy with a dry run. Return why it cannot be relied on, or None if it is active.
+    """Test the admission policy with a dry-run write. Return None if the policy is active, or else the problem.
 
-    The policy that guards Machines also rejects this dry run, quoting the version of the RolloutPermit that it sees.
-    With `deletes`, it must also be a policy that gates the control-plane provider's DELETE. Raises KubeError, and
-    Conflict if `gate` is outdated.
+    An active policy rejects the write, and its message quotes the resourceVersion of the RolloutPermit that it sees. If
+    `deletes` is set, the policy must also gate Machine deletions by the control-plane provider.
+
+    Raises KubeError. Raises Conflict if the RolloutPermit has changed since `gate` was read.
     """
     if gate.missing:
         return gate.missing

@@ -48,10 +48,10 @@ class ManagementCluster(Protocol):
         ...
 
     def went_back(self) -> str:
-        """Return a description of the first resourceVersion regression seen. Empty if there was none.
+        """Describe the first time that a resourceVersion went backwards. Empty if none did.
 
-        A lagging API server catches up. A management cluster restored from a backup looks the same at first, but
-        invalidates this process's knowledge of its objects.
+        The cause may be a lagging API server, which will catch up. It may also be a restore of the management cluster
+        from a backup, which invalidates everything that this process has read. At first the two look the same.
         """
         ...
 

@@ -8,14 +8,15 @@ import threading
 from collections.abc import Callable
 
 READS = (1, 120)
-"""The (burst, per minute) limit for gets, lists and new watches: two a second.
+"""The rate limit for gets, lists and new watches, as (burst size, requests per minute): two a second.
 
-A poll's burst is repaid by waiting after it.
+A poll may send its requests faster, and then waits afterwards to keep this average.
 """
 LISTS = (25, 9)
-"""The (burst, per minute) limit for list requests. It is reset whenever a machine makes progress.
+"""The rate limit for list requests, as (burst size, requests per minute). It is reset whenever a machine makes
+progress.
 
-Together with WATCHES, this allows at most 150 requests in any ten minutes, 15 a minute.
+This limit and WATCHES together allow at most 150 lists and watches in ten minutes.
 """
 WATCHES = (8, 2)
 """The (burst, per minute) limit for new watches.
@@ -23,9 +24,10 @@ WATCHES = (8, 2)
 Each kind needs one every five to ten minutes, but a proxy may end them after seconds.
 """
 FOR_A_PERSON = (100, 120)
-"""The (burst, per minute) limit for API requests of the CLI's `watch` command, reset when a machine progresses.
+"""The rate limit for API requests of the CLI's `watch` command, as (burst, requests per minute).
 
-Events arrive in bursts, and the relevant one comes last.
+The allowance is refilled whenever a machine makes progress. Watch events arrive in bursts, and the last one matters
+most.
 """
 
 

@@ -20,9 +20,9 @@ from guards.shared.text import all_or_none, cut, printable
 
 OUTPUT = "events"
 FINAL, RETRIED = 72 * 1024, 12 * 1024
-"""The size limits in bytes for a final and a retried attempt, excluding the `end` event.
+"""The size limits in bytes for the events of a step's last attempt, and of an attempt that Argo will retry.
 
-A step has one final attempt, but Argo also keeps up to 50 retried ones.
+The `end` event is not counted. The second limit is smaller, because Argo keeps up to 50 retried attempts.
 """
 
 SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}

@@ -101,17 +101,19 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Set the ID of the pending Argo approval node to end, unapproved, when the `wait` step exits.
+        """Choose the pending approval to cancel when the `wait` step exits.
 
-        Empty for none.
+        `approval` is the ID of its Argo node, which then ends without counting as approved. Empty to cancel none.
         """
         self._release = approval
 
     @property
     def released(self) -> str:
-        """Return the `released` output: the ID of the Argo approval node to end without an approval.
+        """Return the step's `released` output: the ID of the Argo Suspend node that should stop waiting for an
+        approval.
 
-        Empty if Argo retries this attempt, so that the approval stays pending.
+        Ending it this way approves nothing. The output is empty if Argo will retry the step, so that the approval stays
+        pending.
         """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 
@@ -145,9 +147,9 @@ class Journal:
                 self._emit(now, self._note(now, text), event)
 
     def recall(self, lines: Iterable[str]) -> None:
-        """Replace the `timeline` output with the given log lines of all the run's steps.
+        """Replace this step's `timeline` output with `lines`, the combined log of all the run's steps.
 
-        The `report` step uses this, and then adds its own status message.
+        The `report` step calls this, and then adds its own status message.
         """
         timeline = Timeline(OF_A_RUN)
         for line in lines:
@@ -158,7 +160,7 @@ class Journal:
     def _note(self, now: datetime, text: str) -> str:
         """Sanitize a log line, add it to the `timeline` output and return it.
 
-        This precedes printing, which can block on a pipe without a reader.
+        Call this before printing the line, because printing can block on a pipe without a reader.
         """
         line = printable(text, LINE_LIMIT)
         for timeline in self._timelines:

@@ -8,7 +8,10 @@ from guards.shared.text import cut
 OF_AN_ATTEMPT = 16 * 1024
 OF_A_RETRIED_ATTEMPT = 8 * 1024
 OF_A_RUN = 64 * 1024
-"""Size limit for a run's timelines, in bytes. Argo stores outputs in the Workflow, which it compresses above 1 MiB."""
+"""The size limit in bytes for all logs that a run's steps store as outputs.
+
+Argo keeps outputs in the Workflow object, which it compresses above 1 MiB.
+"""
 
 _MARKER = 40
 """Bytes reserved for the line that replaces the omitted lines."""

@@ -54,7 +54,7 @@ class Context:
     snapshot: Snapshot
     tools: Tools = field(default_factory=Tools)
     kept: dict[Any, Any] = field(default_factory=dict)
-    """A cache that persists between the evaluations of one process. Each user of it prefixes its keys."""
+    """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
     _results: dict[Hashable, Any] = field(default_factory=dict)
 
     @property
@@ -72,7 +72,10 @@ class Context:
         )
 
     def shared(self, key: Hashable, read: Callable[[], T]) -> T:
-        """Call `read` once in this evaluation, and repeat its result or API error afterwards."""
+        """Return the result of `read`, cached under `key` for one evaluation of the preconditions.
+
+        An API error is cached too, and raised again on later calls.
+        """
         if key not in self._results:
             try:
                 self._results[key] = read()

@@ -46,9 +46,10 @@ def disruption_budgets(context: Context, pool: Pool) -> Iterator[Outcome]:
 
 
 def _inspect(context: Context) -> dict[Obstacle, set[str]] | str:
-    """Return the workload cluster's drain-blocking PodDisruptionBudgets with their Nodes, or an error message.
+    """Return each PodDisruptionBudget that would block a drain, with the Nodes that it affects.
 
-    An error of the workload cluster is not raised, because it must not count as a failed poll.
+    If the workload cluster cannot be read, return the error as text. Raising it would make the whole poll count as
+    failed.
     """
     secret = parse_probes(context.parameters.preconditions)[Probe.DISRUPTION_BUDGETS]
     new = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)

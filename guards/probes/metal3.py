@@ -33,7 +33,7 @@ _INTEGER = re.compile(r"[-+]?[0-9]{1,18}")
 
 @dataclass(frozen=True, slots=True)
 class _Candidate:
-    """The labels, reservation and exclusion that determine which machines may use a BareMetalHost once it is free."""
+    """The properties of a BareMetalHost that determine which machines may use it once it is free."""
 
     labels: Mapping[str, str]
     reserved_for: str
@@ -41,9 +41,9 @@ class _Candidate:
 
 
 def inventory(context: Context, templates: Mapping[Pool, Object]) -> Inventory:
-    """Return the BareMetalHosts of the Cluster's namespace, the machines waiting for one, and which each pool accepts.
+    """Return the Metal3 inventory of the Cluster's namespace, using two list requests.
 
-    This takes two list requests.
+    It has the BareMetalHosts, the machines that are waiting for a host, and the hosts that each pool accepts.
     """
     namespace = context.namespace
     machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "Metal3Machine"), namespace)
@@ -79,17 +79,17 @@ def _reuse_name(pool: Pool) -> str:
 
 
 def _pool_of(machine: Object) -> str:
-    """Return the value that the node-reuse label has for the pool of this Metal3Machine."""
+    """Return the value, such as `md-NAME`, that identifies this Metal3Machine's pool in Metal3's node-reuse label."""
     if name := label(machine, f"{CAPI}/deployment-name"):
         return f"md-{name}"
     return f"cp-{name}" if (name := label(machine, f"{CAPI}/control-plane-name")) else ""
 
 
 def _reservation(context: Context, holder: Object, new: Mapping[str, Object]) -> str:
-    """Return the node-reuse label that the host gets when this Metal3Machine releases it. Empty if it gets none.
+    """Return the node-reuse label that the host gets when this Metal3Machine releases it, or "" if it gets none.
 
-    That depends on `nodeReuse` in the template that the machine was cloned from. For a control plane the new template
-    must set it too, because provider versions differ in which one they read.
+    The host gets one if the template that the machine was cloned from sets `nodeReuse`. For a control plane, the new
+    template must set it too, because provider versions differ in which template they read.
     """
     pool, cloned_from = _pool_of(holder), annotation(holder, f"{CAPI}/cloned-from-name") or ""
     deciding = [context.template(Reference(INFRASTRUCTURE, "Metal3MachineTemplate", cloned_from)) or {}]

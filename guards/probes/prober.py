@@ -61,9 +61,10 @@ class Prober:
         return replace(snapshot, probed=self._latest)
 
     def _is_due(self, snapshot: Snapshot) -> bool:
-        """Return whether the results are old enough to recheck, and a precondition is unmet or a permit is unused.
+        """Return whether the precondition probes should run again.
 
-        An unmet precondition may have been fixed, and a met one may have failed while the permit was unused.
+        Their results must be older than RECHECK. In addition, either a precondition is unmet and may have been fixed
+        since, or a permit is still unused and a precondition may have failed since.
         """
         found = (each for group in self._latest.outcomes.values() for each in group)
         waivers = self.parameters.waive
@@ -92,8 +93,8 @@ def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Out
 def _unknown(probe: Probe, context: Context, pool: Pool, error: KubeError) -> Outcome:
     """Return an UNKNOWN precondition result for a probe that failed with an API error.
 
-    It is reported under a rule that is not waived, if any: none of the probe's rules was evaluated, so a waiver for one
-    must not cover the others.
+    The result names the first of the probe's rules that is not waived, if there is one. None of its rules was
+    evaluated, so waiving one of them must not hide the failure.
     """
     rules, waivers = RULES_OF[probe], context.parameters.waive
     rule = next((each for each in rules if not is_waived(waivers, each, pool.name)), rules[0])

@@ -62,10 +62,10 @@ def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome
 
 
 def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:
-    """Return the precondition result for a template that RBAC forbids listing.
+    """Return the precondition result for a template that the run has no permission to list.
 
-    It is UNKNOWN if the generated Role should allow it, as for the configured infrastructure and control-plane
-    providers, and otherwise SKIPPED.
+    The result is UNKNOWN if the template belongs to a configured provider, because the generated Role should cover it.
+    For any other template it is SKIPPED.
     """
     adapter = registry.of_provider(context.parameters.control_plane_provider)
     known = named.group != BOOTSTRAP or (adapter is not None and named.kind == adapter.bootstrap_template.name)

@@ -86,7 +86,10 @@ def _unusable(spec: Object) -> str:
 
 
 def _network(context: Context) -> Object:
-    """Return the subnets that the provider takes from the Cluster. A JSON6902 patch can address their items."""
+    """Return the pod and service subnets that the Talos bootstrap provider copies from the Cluster into the config.
+
+    They are needed because a JSON6902 patch may refer to an item of these lists.
+    """
     key = "talos-config", "network"
     if key not in context.kept:
         cluster = context.cluster.get(CLUSTER, context.namespace, context.snapshot.cluster.name)

@@ -152,10 +152,10 @@ def _owning_cluster(item: Object) -> str:
 
 
 def _changed_at(item: Object) -> datetime | None:
-    """Return the latest managedFields time of any manager of the spec: the spec has not changed since then.
+    """Return a time after which the object's spec has not changed, taken from its managedFields.
 
-    The time may be later than the spec change, because the same manager may have changed a label. Status updates have
-    separate entries.
+    It is the latest time of any manager that owns spec fields. The actual change may be earlier, because that manager
+    may have changed a label since. Status updates have separate entries and do not count.
     """
     managers = items(item, "metadata", "managedFields")
     times = (instant(manager, "time") for manager in managers if _owns_spec(manager))

@@ -57,9 +57,9 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """The waiting-since time that this pod last wrote to the Lease of the CapiRolloutNeedsAttention alert.
+    """The last value that this pod published for the CapiRolloutNeedsAttention alert: when the run began to wait.
 
-    Empty if it has written none.
+    The value is stored in the alert's Lease. The list has one item, or none if this pod has published nothing.
     """
     _unpermitted: set[str] = field(default_factory=set)
 
@@ -188,9 +188,10 @@ class Gatekeeper:
             self.journal.line(poll.now, event.finding, event)
 
     def finish(self, poll: Poll, verdict: Verdict) -> Verdict:
-        """Revoke the permits at the end of the step, and return the verdict with any gate problems in its message.
+        """Revoke the permits at the end of the step, and return the verdict.
 
-        These are machines that were removed without a permit, and an inactive admission policy.
+        The verdict's message is extended if a machine was removed without a permit, or if the admission policy is
+        inactive.
         """
         bypassed = f"removed without a permit: {few(sorted(self._unpermitted))}" if self._unpermitted else ""
         notes = [Finding("unpermitted", bypassed)] if bypassed else []

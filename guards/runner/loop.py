@@ -84,7 +84,10 @@ class Poller:
         return bool(self._changed)
 
     def _rest(self, seconds: float) -> None:
-        """Sleep for the full time, and record which kinds change meanwhile for the next poll."""
+        """Sleep for `seconds` without waking early.
+
+        Record which Kubernetes kinds change meanwhile, so that the next poll rereads them.
+        """
         until = self.clock.now() + timedelta(seconds=seconds)
         while (left := until - self.clock.now()) >= SHORTEST_WAIT:
             self._changed |= self.clock.wait(left.total_seconds())
@@ -107,9 +110,9 @@ class Poller:
 
 
 class OutageTooLong(KubeError):
-    """The management API could not be read for OUTAGE_LIMIT.
+    """Raised when the management cluster's API has been unreadable for OUTAGE_LIMIT.
 
-    Retrying the step helps if the API was unreachable, but not if an object was malformed throughout.
+    Retrying the step helps if the API was unreachable. It does not help if the cause was a malformed object.
     """
 
     def __init__(self, text: str, exit: Exit) -> None:

@@ -1,8 +1,10 @@
 """Send notifications at least once, and mark those that may be duplicates.
 
-A message is recorded before it is sent, and again once its receiver returns 2xx. An unresponsive receiver costs a few
-seconds per minute and has no other effect. Its URL is a secret, so errors are never logged in full. Alertmanager keeps
-alerts only in memory, so accepted alerts are resent to it.
+Each message is recorded before it is sent, and again when the receiver returns 2xx. An unresponsive receiver only
+delays the step by a few seconds per minute.
+
+Errors are never logged in full, because the receiver's URL is a secret. Alerts that Alertmanager has accepted are sent
+again, because it keeps them only in memory.
 """
 
 import re
@@ -78,7 +80,10 @@ class Receiver:
 
 
 def _forgets(receiver: Receiver) -> bool:
-    """Return whether the receiver loses accepted messages when it restarts. A custom receiver needs only `send`."""
+    """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
+
+    A custom receiver needs only a `send` method, so it may have no `form` attribute.
+    """
     return getattr(receiver, "form", None) is Notify.ALERTMANAGER
 
 
@@ -162,10 +167,12 @@ class Notifier:
 def tell_end(
     clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, ledger: LeaseState | None
 ) -> str:
-    """Send the run's result from the `report` step, if no earlier step delivered it. Skip a run that had nothing to do.
+    """Send the notification with the run's result from the `report` step.
 
-    `ledger` is None if the Lease cannot be read. Return a status message suffix if the delivery failed, otherwise an
-    empty string.
+    Skip it if an earlier step has delivered it, or if the run had nothing to do. `ledger` is the state stored in the
+    Lease, or None if that cannot be read.
+
+    Return a warning to append to the run's status message if the delivery failed, otherwise an empty string.
     """
     message = last_message(parameters, result, clock.now())
     ours = ledger is not None and ledger.progress_run == parameters.workflow_uid

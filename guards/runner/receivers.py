@@ -19,7 +19,7 @@ from guards.shared.text import cut, split_login
 NTFY_LIMIT = 4_095
 """ntfy's message limit in bytes. A longer message arrives as a file, or is rejected if attachments are disabled."""
 NTFY_JSON_LIMIT = 8_191
-"""ntfy's request body limit in bytes. An escaped character takes up to twelve."""
+"""ntfy's limit for a JSON request body, in bytes. JSON escaping can expand one character to twelve bytes."""
 DISCORD_LIMIT = 4_096
 """Discord's limit for an embed description, in characters."""
 FIRING = {True: timedelta(days=1), False: timedelta(hours=1)}

@@ -106,7 +106,10 @@ class Remediator:
         return known
 
     def _settle(self, poll: Poll, answers: Round) -> None:
-        """Check whether the pending action, of this or an earlier pod, has taken effect, and store its new state."""
+        """Check whether the pending reboot or delete has taken effect, and store its new state in the Lease.
+
+        An earlier pod may have sent the action.
+        """
         ledger = self.session.fence.ledger
         act = open_act(ledger)
         if act is None or not self.session.fence.held:
@@ -145,7 +148,10 @@ class Remediator:
 
     @contextmanager
     def _channel(self, order: Order) -> Iterator[Channel | None]:
-        """For a reboot, connect to the machine before refreshing the evidence: a stuck machine is slow to connect."""
+        """Yield a Talos connection to the machine if the action is a reboot, or else None.
+
+        Connecting to a stuck machine is slow, so it is done before the final safety checks, which must be recent.
+        """
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
             raise Withheld(why_not)
         if order.rung.action is not Action.REBOOT:
@@ -161,9 +167,9 @@ class Remediator:
             channel.close()
 
     def _again(self, order: Order, memory: RunState, answers: Round) -> tuple[Order, Snapshot]:
-        """Repeat the decision with fresh evidence.
+        """Decide again on a planned reboot or delete, using freshly read cluster state.
 
-        Raise Withheld unless the machine, action and boot time are the same.
+        Raise Withheld if the decision now names another machine or action, or if the machine has rebooted meanwhile.
         """
         poll = advance(memory, self.relist(), self.parameters)
         poll = replace(poll, memory=note_answers(poll.memory, answers, (order.machine,), poll.now))
@@ -176,9 +182,11 @@ class Remediator:
         return again, poll.snapshot
 
     def _fence(self, order: Order, pool: Pool) -> None:
-        """Raise Withheld unless this run holds the Lease and its Workflow is running (S-7, S-12).
+        """Raise Withheld to cancel a reboot or delete, unless this run holds the Lease and its Workflow is still
+        running.
 
-        Also raise it if a pause, a hold or a change to the Machine has appeared since the poll.
+        These are the safety invariants S-7 and S-12. Also cancel it if, since the poll, the Cluster or pool was paused,
+        the hold annotation was set, or the Machine changed.
         """
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
@@ -189,7 +197,10 @@ class Remediator:
             raise Withheld(changed)
 
     def _intend(self, order: Order, poll: Poll, pool: Pool) -> RemediationRecord:
-        """Record the intended action in the Lease and return it (S-8). Raise Withheld if that fails."""
+        """Record a reboot or delete in the Lease before it is sent, as invariant S-8 requires, and return the record.
+
+        Raise Withheld if it cannot be stored.
+        """
         act = RemediationRecord(
             action=order.rung.action,
             machine=order.machine.name,
@@ -207,10 +218,10 @@ class Remediator:
         return act
 
     def _last_check(self, order: Order, act: RemediationRecord, poll: Poll, answers: Round) -> None:
-        """Just before a reboot or delete, check that the evidence is recent and the safety invariants hold.
+        """Just before a reboot or delete, check that the observed state is recent and the safety invariants hold.
 
-        If not, remove the intended action from the Lease. Only this process may do so, since only it can be sure that
-        the call was not sent.
+        If not, delete the action's record from the Lease and raise. A later pod could not delete it, because it would
+        not know whether the request was sent.
         """
         if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
             self._withdraw(act)
@@ -222,9 +233,9 @@ class Remediator:
             raise
 
     def _withdraw(self, act: RemediationRecord) -> None:
-        """Remove a reboot or delete that was recorded but never sent from the Lease, by compare-and-swap.
+        """Delete the Lease's record of a reboot or delete that was never sent.
 
-        If that fails, it stays recorded and counts against the remediation budget.
+        The write is a compare-and-swap. If it fails, the record stays and counts against the remediation budget.
         """
         self.session.store(withdrawn(self.session.fence.ledger, act))
 

@@ -46,9 +46,11 @@ def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters,
 
 
 def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Poll | None) -> str:
-    """Revoke this run's permits, or those of a dead run. Return a status message suffix if that failed.
+    """Revoke this run's permits, or those that a dead run left. Return "", or text to add to the status message if that
+    failed.
 
-    `last` is the step's last poll. Its replacement records are stored too, unless the stored ones have changed since.
+    The same write saves the replacement records from `last`, the step's last poll. They are skipped if the
+    RolloutPermit's records have changed since that poll.
     """
     until, fence = clock.now() + OUTCOME_TIMEOUT, LeaseLock(cluster, clock, parameters)
     while True:
@@ -80,7 +82,10 @@ def _granted_by(gate: Gate, parameters: Parameters) -> bool:
 
 
 def _inherits(fence: LeaseLock, gate: Gate) -> bool:
-    """Take the Lease over if a dead run has left permits. Raises Withheld while the Lease has not expired."""
+    """Take over the Lease if a run that has died left permits behind, and return whether this run now holds it.
+
+    Raises Withheld while the Lease has not expired.
+    """
     if not _is_open(gate) or fence.peek()[1]:
         return False
     why = fence.acquire(first_pod=False)

@@ -1,6 +1,6 @@
-"""The `round` step: a pod that shows one stage of a machine's replacement in Argo's graph.
+"""The pod that makes one stage of a machine's replacement visible as a step in the Argo UI (subcommand `round`).
 
-It only reads the Lease, and never writes it.
+The pod follows the replacement by reading the Lease, and never writes to it.
 """
 
 from collections.abc import Iterator
@@ -26,24 +26,30 @@ from guards.shared.naming import lease_name
 from guards.shared.stages import MACHINE, NUMBER, POOL, ROUND, STAGES, Stage, display_name
 
 SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
-"""The minimum and maximum interval at which a `round` pod polls the Lease. In between, it is a tenth of its age."""
+"""The minimum and maximum interval at which a pod that shows a machine's progress in Argo polls the Lease.
+
+Within these limits, the interval is a tenth of the time that the pod has been waiting.
+"""
 SILENCE = timedelta(seconds=45)
 """Time without a Lease renewal after which the supervising step may have died."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The result of one poll: each machine's replacement stage from the Lease, and the supervising
-    step's Argo phase.
+    """The result of one poll: how far each machine's replacement has come, and whether the step that supervises the
+    rollout has ended.
     """
 
     rounds: tuple[Round, ...]
     step_phase: str
-    """Final Argo phase of the supervising step. Empty while it runs."""
+    """The final Argo phase, such as Succeeded, of the step that supervises the rollout. Empty while that step runs."""
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the next machine's replacement begins or, if a stage is given, until that stage has ended."""
+    """Wait until the next machine's replacement begins.
+
+    If `parameters.stage` names a stage of a replacement, such as the soak, wait until that stage has ended instead.
+    """
     try:
         follow = _stage if parameters.stage else _next
         result = follow(cluster, clock, journal, parameters)

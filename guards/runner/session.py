@@ -26,7 +26,10 @@ from guards.shared.text import all_or_none
 
 GONE_LOOKS = 3
 GONE_PERIOD = timedelta(seconds=30)
-"""The polls and time for which a Machine must be absent to count as gone. Its label may be edited and restored."""
+"""How long a Machine must be missing from the polls to count as gone, in addition to GONE_LOOKS polls.
+
+A Machine also disappears briefly if someone edits its label and then restores it.
+"""
 OUTCOME_TIMEOUT = timedelta(minutes=2)
 """The time for which storing the run's result is retried, because the next run depends on it."""
 LONGEST_SENTENCE = 4_000
@@ -69,9 +72,9 @@ class LeaseSession:
         return f"; this run did: {', '.join(acts)}" if acts else ""
 
     def take_up(self) -> None:
-        """Reacquire the Lease for a run in progress, before `begin`.
+        """Reacquire the Lease for a run that is already in progress. Call this before the `begin` method.
 
-        A KubeError is propagated, because beginning without the Lease would overwrite the stored state.
+        A KubeError is not caught, because continuing without the Lease would overwrite the stored state.
         """
         if reason := self.fence.acquire(first_pod=False):
             self._say(f"{reason}; remediation is suspended until it is acquired")
@@ -120,9 +123,9 @@ class LeaseSession:
         return self._store_last(replace(self.ledger(poll), outcome=self._outcome(poll, result)))
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
-        """Store the state that the next pod needs after a suspension.
+        """Store the state that the next pod needs after the run is suspended.
 
-        The run keeps the Lease, as it keeps the mutex.
+        A suspended run keeps both the Lease and its Argo mutex.
         """
         memory = suspended(poll.memory, wait, poll.snapshot.server_time)
         self._store_last(replace(self.ledger(poll), progress=memory))
@@ -173,9 +176,9 @@ class LeaseSession:
         self._absent = {uid: longer(self._absent.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
-        """Return the run's result to store.
+        """Return the run's result for storing in the Lease.
 
-        It has an exit code only after the last step, or the first one that failed.
+        Its exit code is None until a step fails or the last step finishes.
         """
         is_last = poll.scopes_with_pools[-1:] == (self.step,)
         ended = result if result and (result.exit is not Exit.DONE or is_last) else None
@@ -223,10 +226,10 @@ class NoLease:
         return RunState(started_at=first.taken_at)
 
     def renew_and_store(self, poll: Poll) -> None:
-        """Do nothing, because there is no Lease to renew."""
+        """Do nothing. A step that runs outside a Workflow has no Lease to renew or to store its state in."""
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
-        """Do nothing, because only a Workflow can be suspended."""
+        """Do nothing: this run is not part of an Argo Workflow, so it cannot be suspended."""
 
     def summary_of_acts(self) -> str:
         return ""

@@ -1,4 +1,7 @@
-"""The loop of the `wait` step. It keeps watching while the run waits, and neither grants a permit nor remediates."""
+"""The loop of the `wait` step, which monitors the cluster while the run waits, for example for an approval.
+
+It never grants a permit or remediates a machine.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -47,22 +50,26 @@ class WaitSession(LeaseSession):
     """The session that holds the Lease during the `wait` step."""
 
     def hand_back(self, poll: Poll) -> None:
-        """Store the run state for the next pod. The time until that pod starts also counts as waiting."""
+        """Store the run state in the Lease for the pod that continues the rollout after the `wait` step.
+
+        The time until that pod starts also counts as waiting time.
+        """
         self._store_last(replace(self.ledger(poll), progress=handed_back(poll.memory, poll.snapshot.server_time)))
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
-        """Return the run's result to store in the Lease, omitting the pool generations if the run ends while waiting.
+        """Return the run's result to store in the Lease.
 
-        No rollout fails during a wait, so the next run needs no `--acknowledge`.
+        If the run ends while waiting, no rollout has failed. The pools' generations are then left out, so that the next
+        run needs no `--acknowledge`.
         """
         outcome = super()._outcome(poll, result)
         return replace(outcome, generations={}) if result else outcome
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Return the run's Workflow, and arrange for its Argo approval node to end unapproved when this step exits.
+    """Return the run's Workflow. If it has a pending approval, arrange for that to be cancelled when this step exits.
 
-    This applies to any exit that Argo does not retry, unless the approval is validated first.
+    The approval's Argo node is not cancelled if Argo retries the step, or if the approval is validated first.
     """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
@@ -72,7 +79,10 @@ def own_workflow(poller: Poller) -> Object:
 
 
 def waiting_scope(workflow: Object) -> Scope:
-    """Return the scope whose step has asked for the wait. It may have done so before it got the Lease."""
+    """Return which step asked to suspend the run: `control-plane` or `workers`.
+
+    The answer comes from the Workflow, because the step may have asked before it acquired the Lease.
+    """
     asked = any(step.name == Scope.WORKERS and output(step.node, SUSPEND) for step in read_steps(workflow))
     return Scope.WORKERS if asked else Scope.CONTROL_PLANE
 
@@ -148,9 +158,9 @@ def _newer_run(poller: Poller, poll: Poll) -> str:
 
 
 def _approval_has_changed(poller: Poller, before: Object) -> Callable[[], bool]:
-    """Return a function that rereads the Workflow to detect a change to a pending approval.
+    """Return a function that rereads the Workflow and returns whether its pending approval has changed.
 
-    No watch reports a Resume.
+    The Workflow must be polled, because no watch notices when an operator resumes it.
     """
     approval, suspended = suspensions.requested(before), is_suspended(before)
 

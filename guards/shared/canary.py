@@ -21,9 +21,9 @@ class Canary(BaseModel):
 
 
 def pool_key(scope: str, name: str) -> str:
-    """Return a pool's key in the settings: `workers/NAME`, or just the scope for the single control plane.
+    """Return the key of a pool's soak and approval settings: `workers/NAME` or `control-plane`.
 
-    The empty key holds the defaults.
+    The defaults for all pools are stored under the key "".
     """
     return f"{scope}/{name}" if scope == "workers" else scope
 

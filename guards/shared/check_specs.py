@@ -1,4 +1,6 @@
-"""The health checks of `rollout.yaml` as a step receives them, and their form as a workflow parameter."""
+"""The data classes for the health checks in `rollout.yaml`, and their encoding as a workflow
+parameter for the steps.
+"""
 
 import json
 import re
@@ -61,7 +63,7 @@ class Check:
     stable_seconds: int
     source: ObjectCheck | PrometheusCheck
     pool: str = ""
-    """The `guards.shared.canary.pool_key` of the pool that the check guards. Empty for all pools."""
+    """The pool to which the check applies: `control-plane` or `workers/NAME`. Empty if it applies to all pools."""
     skip_for_repair: bool = False
     """Whether a broken machine may be replaced although this check fails."""
 

@@ -58,12 +58,18 @@ _CALLS = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
 
 @cache
 def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
-    """Parse the run parameter `hooks`: pool key -> phase -> names. The empty key applies to all. Raises ValueError."""
+    """Parse the run parameter `hooks` into hook names, by pool key and then by phase. Raises ValueError.
+
+    The hooks under the empty pool key apply to all pools.
+    """
     return TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]]).validate_json(text) if text else {}
 
 
 def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
-    """Return the names of the hooks that apply to any of these pool keys."""
+    """Return the names of this phase's hooks that apply to any of `pools` (`control-plane` or `workers/NAME`).
+
+    `text` is the run parameter `hooks`.
+    """
     known = parse_hooks(text)
     return tuple(dict.fromkeys(name for key in ("", *pools) for name in known.get(key, {}).get(phase, ())))
 
@@ -87,7 +93,10 @@ def names_in_call(call: str) -> tuple[str, ...]:
 
 
 def run_in_call(call: str) -> str:
-    """Return the name of the Workflow in encoded hook inputs (see `encode_call`). Empty if it is unknown."""
+    """Return the Workflow name from `call`, a string of hook inputs made by `encode_call`.
+
+    Empty if it contains none.
+    """
     return next((values.get("run", "") for values in _decoded(call).values()), "")
 
 

@@ -6,7 +6,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Selector:
-    """A Kubernetes label selector. An empty selector matches everything, and so does an unknown operator."""
+    """A Kubernetes label selector.
+
+    An empty selector matches every object. An expression with an unknown operator also matches every object.
+    """
 
     labels: Mapping[str, str]
     expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()

@@ -6,7 +6,10 @@ from typing import TypedDict
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 
 RUN_KEPT = timedelta(days=7)
-"""The time for which a finished run is kept. A younger generation without a run therefore never had one."""
+"""How long a finished run's Workflow is kept.
+
+So if a spec change is more recent than this and has no Workflow, no run was ever started for it.
+"""
 
 RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
@@ -64,11 +67,14 @@ GATE_LIVE = "capi-rollout gate is live at resourceVersion "
 The resourceVersion of its cached RolloutPermit and a full stop follow.
 """
 GATES_SPEC = " It ties each permit to a spec."
-"""The sentence in the admission policy's reply to a dry-run test that shows support for `status.currentSets`."""
-GATES_DELETE = " It gates the DELETE of the control-plane provider."
-"""The sentence in the admission policy's reply to a dry-run test that shows that it gates Machine deletion.
+"""A sentence that the admission policy appends when it rejects the dry-run test write.
 
-That is needed for control-plane providers that delete a Machine before removing its etcd member.
+Its presence shows that the installed policy supports the RolloutPermit's `status.currentSets`.
+"""
+GATES_DELETE = " It gates the DELETE of the control-plane provider."
+"""The sentence by which the admission policy confirms, in its reply to a dry run, that it gates Machine deletions.
+
+Deletions must be gated if the control-plane provider deletes a Machine before removing its etcd member.
 """
 
 
@@ -95,13 +101,16 @@ def settings_name(namespace: str, cluster: str) -> str:
 def lease_name(cluster: str) -> str:
     """Return the name of a Cluster's Lease.
 
-    It is in the Cluster's namespace, so all installations share the same lock.
+    The Lease is in the Cluster's namespace, so that several installations of this tool would all use the same lock.
     """
     return f"capi-rollout-{cluster}"
 
 
 def attention_lease_name(cluster: str) -> str:
-    """Return the name of the Lease whose `renewTime` records since when a Cluster's run may need an operator."""
+    """Return the name of the Lease that signals that a Cluster's run may need an operator.
+
+    Its `renewTime` is when that began.
+    """
     return f"capi-rollout.attention.{cluster}"
 
 
@@ -119,11 +128,14 @@ class RunMetadata(TypedDict):
 
 
 def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
-    """Return the labels, title and description of a run. The arguments are values, or template tags for them.
+    """Return the labels, title and description of a run's Workflow. Each argument is a literal value or an Argo
+    template tag.
 
-    The WorkflowTemplate also sets them (workflowMetadata), but Argo applies that only in a run's first operation, and
-    never if it postpones the run before that (`parallelism`). The creator of the Workflow therefore sets them too. The
-    label values are Cluster and namespace names, which have at most 63 characters.
+    Whoever creates the Workflow must set this metadata, although the WorkflowTemplate's `workflowMetadata` has it too.
+    Argo applies `workflowMetadata` only in a run's first operation, and never if `parallelism` postpones the run before
+    that.
+
+    The label values are Cluster and namespace names, which have at most 63 characters.
     """
     return {
         "labels": {

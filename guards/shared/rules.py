@@ -55,7 +55,10 @@ GUARDS = {
         "informational. The machine counts against the budget when it is down, and never counts as a replica",
     ),
 }
-"""The documentation of the budget rules G1 to G6, by rule ID: the condition, per scope, and its effect on the run."""
+"""The documentation of the unavailability budget rules G1 to G6, as (condition, effect on the run) by rule ID.
+
+Each condition applies per scope: the control plane or the workers.
+"""
 REFUSALS = {
     "max-surge": (
         "`maxSurge` is not 0. On a control plane it defaults to 1 and must not be a percentage; on a "
@@ -202,7 +205,7 @@ GATE = {
     ),
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
-"""The description of each enforce-mode message about permits, by rule ID."""
+"""A description of each rule that enforce mode can name in a message about permits, by rule ID."""
 PRECONDITIONS = {
     "minor-skip": "the control plane would skip a Kubernetes minor version; exits with code 3",
     "downgrade": "the control plane would return to a minor version that none of its machines runs; exits with code 3",
@@ -217,7 +220,7 @@ PRECONDITIONS = {
     "missing-image": "the installer or OS image does not exist",
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
 }
-"""The description of each failed precondition, by rule ID. `preconditions.waive` accepts these IDs."""
+"""What the failure of each precondition means, by rule ID. The config key `preconditions.waive` accepts these IDs."""
 
 RULES = frozenset((*GUARDS, *GATE, *PRECONDITIONS, *REFUSALS, *OBJECTIONS, *QUORUM, *REMARKS))
 """All valid values of `Finding.rule`."""

@@ -5,7 +5,8 @@ QUEUE = "queue"
 QUEUES = (QUEUE, f"{QUEUE}-control-plane", f"{QUEUE}-workers")
 """The names of the Argo templates that acquire the `maxConcurrentClusters` semaphore.
 
-There is one for each scope, and one for the whole run that only earlier releases used.
+There is one for the control plane and one for the workers. A third, for the whole run, was used only by earlier
+releases.
 """
 ENFORCED = "enforced"
 """Name of the preflight output that is 1 in enforce mode and 0 in watch mode."""

@@ -1,28 +1,39 @@
-"""Names that the steps and the WorkflowTemplate share for rounds. A round shows one replacement and runs its hooks."""
+"""Names that the step code and the WorkflowTemplate share for rounds.
+
+A round is a group of Workflow steps that shows one machine's replacement in the Argo UI and runs its hooks.
+"""
 
 import re
 from enum import StrEnum
 
 ROUNDS = "rounds"
-"""The name of the Argo Steps template that runs one round (a machine's replacement steps) after another.
+"""The name of the Argo Steps template that runs the per-machine steps for one machine after another.
 
-It runs alongside the step `control-plane` or `workers`.
+It runs in parallel with the step `control-plane` or `workers`.
 """
 ROUND = "round"
-"""The name of the Argo Steps template for one round: the steps shown for one machine's replacement.
+"""The name of the Argo Steps template that shows the replacement of one machine (a round).
 
-It also names the subcommand of those steps' pods, and the global output that makes ROUNDS add another round.
+Two other things have the same name: the subcommand that its pods run, and the global output that makes the ROUNDS
+template start another round.
 """
 MACHINE = "machine"
-"""The name of the Argo Steps template for one machine's stages, which the UI shows under that Machine's name."""
+"""The name of the Argo Steps template that holds the stages of one machine's replacement, such as hooks and soak.
+
+The Argo UI shows it under that Machine's name.
+"""
 NEXT, STAGE = "next", "stage"
-"""The names of the Argo Script templates that wait for the next machine's replacement, and for a stage to end."""
+"""The names of two Argo Script templates.
+
+`next` waits for the next machine's replacement to begin, and `stage` waits for one stage of it, such as the soak, to
+end.
+"""
 NUMBER, POOL, STAGES = "number", "pool", "stages"
 """The names of the parameters that the `next` Argo template outputs and the `machine` template takes as inputs."""
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 REFERENCED = "referenced"
-"""The step that calls the `templateRef` of a hook."""
+"""The name of the Argo step that runs a hook defined by `templateRef`."""
 
 
 class Stage(StrEnum):
@@ -30,7 +41,7 @@ class Stage(StrEnum):
 
     CHECK_BEFORE = "check-before"
     PREPARE = "prepare"
-    """The stage in which the `beforeRollout` and `beforeMachine` hooks run, each as its own Argo node."""
+    """The stage before a machine's removal. It runs each `beforeRollout` and `beforeMachine` hook as an Argo node."""
     REPLACE = "replace"
     FINISH = "finish"
     """The stage in which the `afterMachine` hooks run."""

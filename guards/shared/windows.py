@@ -30,7 +30,10 @@ class Window:
     lasts: timedelta
     zone: str
     fixed_end: bool = False
-    """Whether the window ends at a fixed local time instead of after a duration, which differs on DST changes."""
+    """Whether the window ends at a fixed local time instead of after a fixed duration.
+
+    The two differ when daylight saving time starts or ends.
+    """
 
     def around(self, now: datetime) -> Iterator[Opening]:
         """Yield the start and end of each occurrence of this window from a week ago until two weeks ahead.

@@ -46,7 +46,7 @@ class Admission:
 
     @property
     def cached(self) -> Revision:
-        """The RolloutPermit as admission sees it now."""
+        """Return the API server's cached copy of the RolloutPermit, which may lag behind the latest write."""
         arrived = (r for r in reversed(self.revisions) if r.seconds + self.lag <= self._seconds())
         return self.frozen or next(arrived, Revision(0, 0, None))
 

@@ -128,7 +128,10 @@ def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
 
 
 def _remove_member(world: State, victim: MachineRecord, others: list[MachineRecord]) -> bool:
-    """Try to remove the victim's etcd member, and return whether its hook can be released."""
+    """Try to remove the etcd member of `victim`, a deleting Machine.
+
+    Return whether its pre-terminate hook can be released.
+    """
     if not others:
         return True
     staying = [m for m in others if ETCD_LEAVING not in m.annotations]

@@ -31,7 +31,9 @@ def quorum_hold(stage: Stage) -> None:
 
 
 def unserved_hook(stage: Stage) -> None:
-    """Stop the provider while the first machine drains."""
+    """Stop the control-plane provider while the first machine drains, so that nothing handles its
+    pre-terminate hook.
+    """
     _while_draining(stage, partial(stop_provider, stage.world))
 
 

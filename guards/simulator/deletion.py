@@ -18,7 +18,10 @@ def delete(world: State, machine: MachineRecord) -> None:
 
 
 def remove_node(world: State, machine: MachineRecord) -> None:
-    """Delete the Node object, as CACPPT does right after deleting the Machine, so that no drain happens."""
+    """Delete the Node object, so that no drain happens.
+
+    The Talos control-plane provider does this right after it deletes the Machine.
+    """
     if machine.node is not None:
         machine.node.removed = True
 

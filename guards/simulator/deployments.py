@@ -43,7 +43,11 @@ def sets_of(world: State, pool: Pool) -> list[SetRecord]:
 
 
 def current_set(world: State, pool: Pool) -> SetRecord | None:
-    """Create the MachineSet with the deployment's template, or make it the latest revision. None if rejected."""
+    """Return the MachineSet that matches the MachineDeployment's template, after creating it or making it the latest
+    revision.
+
+    None if the admission policy rejects that write, or the controller is still backing off.
+    """
     sets = sets_of(world, pool)
     found = next((s for s in sets if s.template == pool.template), None)
     latest = max(map(_revision, sets), default=0)

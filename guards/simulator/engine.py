@@ -31,7 +31,10 @@ class Engine:
         heapq.heappush(self._queue, (round(self.seconds + max(0.0, seconds), 3), self._scheduled, action))
 
     def advance(self, seconds: float, interrupted: Callable[[], bool]) -> None:
-        """Run events for up to `seconds`, stopping COALESCE seconds after `interrupted` first returns true."""
+        """Advance simulated time by up to `seconds`, running the events that are due.
+
+        Once `interrupted` returns true, run for at most COALESCE more seconds, to collect a burst of changes.
+        """
         deadline = round(self.seconds + seconds, 3)
         stopping = False
         while True:

@@ -35,7 +35,10 @@ class Loss:
     voters: frozenset[str]
     up: frozenset[str]
     taken: frozenset[str]
-    """Healthy voters that a client had rebooted or deleted, including those since removed from etcd."""
+    """The etcd voters that were healthy until a client rebooted or deleted their machines.
+
+    Includes those that have since been removed from etcd.
+    """
 
 
 class Etcd:
@@ -132,7 +135,10 @@ class Etcd:
             self.leader = next(member.id for member in voters if member.up)
 
     def take(self, machine: MachineRecord) -> None:
-        """Record that a client is rebooting or deleting this machine, if it is a healthy voter."""
+        """If the machine is a healthy etcd voter, record that an API client is rebooting or deleting it.
+
+        A later loss of quorum can then be attributed to that client.
+        """
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
             self._taken.add(machine.uid)
@@ -141,9 +147,10 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Return whether etcd lost quorum only because healthy members were rebooted or deleted through the API.
+        """Return whether reboots or deletes of healthy members, made through the API, are the only reason that etcd
+        lost quorum.
 
-        If `uids` is not empty, only the actions on those Machines count.
+        If `uids` is not empty, only reboots and deletes of those Machines count.
         """
         if self.loss is None:
             return False

@@ -32,7 +32,7 @@ def unstart(world: World, name: str) -> None:
 
 
 def rename_member(world: World, name: str, other: str) -> None:
-    """Give the etcd member a name that differs from its machine's."""
+    """Rename the etcd member of machine `name` to `other`, so that the two names no longer match."""
     _member(world, name).name = other
 
 

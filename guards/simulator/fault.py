@@ -69,17 +69,23 @@ class Fault:
     remediates: bool = False
     """True if the run may reboot and delete machines."""
     hung: bool = False
-    """True if the fault starts with a hung new machine. `summary` then describes only what follows."""
+    """True if the fault begins with a new machine that hangs.
+
+    The `summary` field then leaves out the hang, and describes only the rest of the fault.
+    """
     replicas: int = 0
     """The number of machines that the pool must have, or 0 for any number."""
 
     def under(self, parameters: Mapping[str, str]) -> "Fault":
-        """Return a copy of this fault that requires the given run parameters instead of its own."""
+        """Return a copy of this fault with `parameters` as the run parameters that are needed to simulate it."""
         return replace(self, parameters=parameters)
 
     @property
     def label(self) -> str:
-        """Return the fault's summary and rule ID, without the prefix "a new machine hangs" that `story` may add."""
+        """Return the fault's summary, followed by its rule ID if it has one.
+
+        Unlike the `story` text, it never has the prefix "a new machine hangs".
+        """
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
     @property
@@ -103,10 +109,11 @@ def in_etcd(world: World, name: str) -> Callable[[], bool]:
 
 
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
-    """Make the named machine hang after registering its Node: still booting, out of etcd and never Ready.
+    """Make the named machine hang after it registers its Node: it stays in the booting stage, outside etcd, and never
+    gets Ready.
 
-    If `heals`, a reboot fixes it; otherwise only a new Machine does. A machine that is merely not Ready would not stop
-    the real provider.
+    If `heals`, a reboot fixes it; otherwise only a new Machine does. It must be outside etcd, because the real provider
+    continues a rollout past a machine that is merely not Ready.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
     world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))

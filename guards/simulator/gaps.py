@@ -5,9 +5,9 @@ from guards.simulator.wire import Object
 from guards.simulator.world import World
 
 ADDRESSES, NODE, CONDITIONS = "addresses", "nodeRef", "conditions"
-"""The names of the status parts that the simulator can omit from an object.
+"""The names of the `status` fields that the simulator can leave out of an object, to make it incomplete.
 
-CONDITIONS means all v1beta2 conditions. Any other string names one condition type.
+CONDITIONS leaves out all v1beta2 conditions. To leave out a single condition, use its type as the name.
 """
 
 
@@ -18,7 +18,7 @@ def lose(world: World, record: Record, *what: str) -> None:
 
 
 def find_again(world: World, record: Record) -> None:
-    """Restore all omitted parts of the object's status."""
+    """Stop simulating missing status fields for this object, so that its status is complete again."""
     record.missing = frozenset()
     world.touch(record)
 

@@ -11,7 +11,9 @@ from guards.simulator.timing import NEVER
 
 
 def _beside(lever: Callable[..., None], *more: str) -> Twist:
-    """Return a secondary fault that calls the etcd fault function `lever` on another control-plane machine."""
+    """Return an extra fault that applies `lever`, an etcd fault function, to a control-plane
+    machine that is not hung.
+    """
     return lambda stage: partial(lever, stage.world, stage.neighbour, *more)
 
 

@@ -162,7 +162,10 @@ class MachineRecord(Record):
     config: Record
     infrastructure: Record
     server: str = ""
-    """Address of the server that the machine occupies. The next machine on that server reuses it."""
+    """The address of the physical server that the machine occupies.
+
+    The server keeps this address for its next machine.
+    """
     address: str = ""
     """Address of the machine's current or most recent server."""
     hostname: str = ""

@@ -17,8 +17,9 @@ TWO = {"maxConcurrentUnavailable": "2"}
 """Run parameters that let the run continue with two machines down."""
 
 Twist = Callable[[Stage], Callable[[], object]]
-"""An extra fault to inject while a new machine hangs: a function that picks the affected machine and returns the
-injection to run later.
+"""A function that prepares a second fault, to be injected while a new machine hangs.
+
+It picks the machine to affect, and returns another function that injects the fault when called.
 """
 
 
@@ -31,8 +32,9 @@ def broken(stage: Stage) -> None:
 
 
 def hung(twist: Twist, minutes: float = 1) -> Callable[[Stage], None]:
-    """Return a fault that hangs the replacement machine, then injects the extra fault `twist` a delay of `minutes`
-    after its Node registers.
+    """Return a fault that hangs the new machine and later injects a second fault, `twist`.
+
+    `minutes` is the delay between the registration of the machine's Node and the second fault.
     """
 
     def strike(stage: Stage) -> None:
@@ -63,7 +65,10 @@ def _down_before(stage: Stage) -> None:
 
 
 def _unreachable(stage: Stage) -> None:
-    """Hang the replacement machine, and cut off the management API until 30 s after it counts as stuck."""
+    """Make the new machine hang, and make the management cluster's API unreachable.
+
+    The outage ends 30 s after the machine has hung long enough to count as stuck.
+    """
     heals(stage)
     away = min(stage.stuck_after, 8 * 60)
     stage.meanwhile((stage.stuck_after - away) / 60, partial(faults.cut_management, stage.world, away + 30))

@@ -34,10 +34,10 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
 
 
 def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
-    """Return the old MachineSets' replica counts after removing up to `allowance` replicas, unavailable ones first.
+    """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts.
 
-    At most `spare` available machines may be lost. The controller cannot choose the machine, so it assumes that each
-    deletion takes an available one.
+    Remove at most `allowance` replicas in total, and lose at most `spare` available machines. The controller cannot
+    choose which machine is deleted, so it assumes that each deletion removes an available one.
     """
     planned = [size.spec for size in old]
     for keep_available in (True, False):

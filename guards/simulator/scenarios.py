@@ -52,8 +52,8 @@ def commit(world: World) -> None:
 def _one_by_one(world: World) -> None:
     """Upgrade the control plane, then the workers.
 
-    New control-plane Nodes become Ready almost at once, so a starting machine never overlaps with the next deletion
-    (rule G3).
+    New control-plane Nodes become Ready almost at once. No machine is therefore still starting when the next one is
+    deleted, so the exception for that case (rule G3) is not needed.
     """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):

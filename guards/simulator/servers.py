@@ -15,7 +15,7 @@ class Servers:
         self._waiting: dict[str, list[MachineRecord]] = {}
         self._names: dict[str, str] = {}
         self.named = False
-        """True if a server keeps its hostname instead of its address, so the next machine on it inherits that name."""
+        """True if a reused server keeps its hostname and gets a new address. By default it keeps only its address."""
 
     def claim(self, machine: MachineRecord) -> None:
         """Power the machine on as soon as there is a server for it."""

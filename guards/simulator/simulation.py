@@ -165,7 +165,10 @@ class Simulation(World):
     # Argo
 
     def put_workflow(self, name: str, uid: str, phase: str = "Running", nodes: Mapping[str, Any] | None = None) -> None:
-        """Create or update an Argo Workflow. A different UID replaces the existing Workflow of that name."""
+        """Create or update a simulated Argo Workflow.
+
+        If one exists with this name but another UID, replace it with a new object.
+        """
         record = self.find("Workflow", name)
         if not isinstance(record, Stored) or record.uid != uid:
             record = Stored(
@@ -245,9 +248,9 @@ class Simulation(World):
         return wire_community.at_v1beta1(record, item, self.namespace) if newer else item
 
     def _object(self, record: Record) -> Object:
-        """Return the record as an API object.
+        """Convert the simulator's record to a Kubernetes API object.
 
-        Rendering is cached per resourceVersion, and metadata, spec and status are shallow copies.
+        The conversion is cached for each resourceVersion. The caller gets shallow copies of metadata, spec and status.
         """
         if isinstance(record, Stored):
             return render_stored(record, "/".join(filter(None, OTHER_VERSIONS[record.kind])))

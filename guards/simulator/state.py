@@ -35,7 +35,7 @@ class State(ABC):
         """How far the clocks of the management cluster are ahead of true time."""
         self.plans: dict[str, Plan] = {}
         self.changed: set[str] = set()
-        """The object kinds that have changed since `wait` last reported changes."""
+        """The kinds of objects that have changed since `Simulation.wait` last reported changes to the poller."""
         self.etcd = Etcd(self.uid, self.now)
         self.admission = Admission(lambda: self.engine.seconds)
         self.provider = SIDEROLABS
@@ -112,7 +112,10 @@ class State(ABC):
         return f"{pool.name}-{self._numbers[pool.name]}"
 
     def usual_plan(self, machine: str) -> Plan:
-        """Return the default durations of an existing or future machine, using its pool's own timings if it has any."""
+        """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
+
+        If its pool has its own timings, those are used.
+        """
         return plan_for(self._paces.get(machine.rpartition("-")[0], self.timings), self.seed, machine)
 
     def add(self, record: Record) -> None:

@@ -43,10 +43,10 @@ class Timings:
     """Time from a change of a watched object to the controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
-        """Return timings scaled so that a machine takes about `starting` seconds to be Ready and `deleting` to be
+        """Return timings with which a machine takes about `starting` seconds to be Ready and `deleting` seconds to be
         removed.
 
-        Slowness is attributed to hardware, so the steps after Node registration are never lengthened.
+        Longer times simulate slow hardware, so the stages after the Node has registered are never lengthened.
         """
         up = starting / sum(_middle(getattr(self, step)) for step in STARTING) if starting else 1.0
         down = deleting / sum(_middle(getattr(self, step)) for step in DELETING) if deleting else 1.0
@@ -74,8 +74,8 @@ METAL = Timings(
 )  # fmt: skip
 """Bare-metal timings: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
 
-A new Node is Ready within 40 s, and the next control-plane machine takes at least 60 s to be removed. Otherwise two
-replicas would be unavailable at once.
+A new Node is Ready within 40 s, while removing the next control-plane machine takes at least 60 s. This margin keeps
+two replicas from being unavailable at once.
 """
 
 LAB = Timings(
@@ -87,7 +87,10 @@ LAB = Timings(
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """One machine's durations in seconds, for each step of Timings except `latency`. A NEVER step does not complete."""
+    """How long each lifecycle step takes for one simulated machine, in seconds.
+
+    The fields are those of Timings, except `latency`. A step whose duration is NEVER does not complete.
+    """
 
     notice: float
     bootstrap: float

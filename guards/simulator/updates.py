@@ -14,9 +14,9 @@ UNTIL_REBOOT = 5.0
 
 
 def start_update(world: State, machine: MachineRecord, template: Template) -> None:
-    """Start an in-place update as the Machine's owner does: annotate it and write the new spec.
+    """Start an in-place update as the Machine's owning controller does: annotate the Machine and write its new spec.
 
-    It then counts as up to date.
+    The Machine counts as up to date from this moment.
     """
     machine.annotations |= {UPDATE_IN_PROGRESS: "", PENDING_HOOKS: UPDATE_MACHINE}
     machine.kubelet = machine.kubelet or machine.template.version

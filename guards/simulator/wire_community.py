@@ -9,7 +9,7 @@ VERSION = "v1beta1"
 
 
 def at_v1beta1(record: Record, older: Object, namespace: str) -> Object:
-    """Return the v1beta1 form of an object that is rendered at v1alpha3."""
+    """Convert `older`, the v1alpha3 form of a TalosControlPlane or TalosConfig, to v1beta1."""
     item: Object = deepcopy(older) | {"apiVersion": f"{older['apiVersion'].split('/')[0]}/{VERSION}"}
     if isinstance(record, Pool):
         spec = item["spec"]

@@ -81,7 +81,11 @@ def _phase(record: MachineRecord) -> str:
 
 
 def _old_conditions(record: MachineRecord) -> list[Object]:
-    """Return the v1beta1 conditions. Their Ready ignores the Node and deletion, so parsers must not rely on it."""
+    """Return a Machine's v1beta1 conditions.
+
+    In v1beta1, the Ready condition stays True when the Node fails or the Machine is deleting, so parsers must not rely
+    on it.
+    """
     bootstrap, infrastructure = record.conditions["BootstrapConfigReady"], record.conditions["InfrastructureReady"]
     node = record.conditions["NodeHealthy"]
     up = record.bootstrap_ready and record.infrastructure_ready

@@ -105,7 +105,7 @@ class World(State):
             reconcile_deployment(self, pool)
 
     def look_again(self) -> None:
-        """Refresh every Machine's status and schedule a reconcile of every pool."""
+        """Recompute the status of every simulated Machine, and schedule a reconcile of every pool."""
         for machine in self.machines():
             lifecycle.observe(self, machine)
         for pool in self.pools():

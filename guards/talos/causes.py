@@ -58,7 +58,7 @@ _CAUSES = {
     "inline manifest name": "a name in cluster.inlineManifests is empty or occurs twice",
     "image is not valid": "an image reference is invalid",
 }
-"""The safe explanation for each regular expression that matches a talosctl error. The first match is used."""
+"""Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
 _WITHHELD = "a setting is invalid (talosctl's message can quote secrets; run `talosctl validate` to see it)"
 
 

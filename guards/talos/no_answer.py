@@ -101,9 +101,10 @@ def _judge(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
 
 
 def _is_of_the_network(error: OSError) -> bool:
-    """Return whether the error comes from the network or the machine.
+    """Return whether the error was caused by the network or the remote machine, and not locally.
 
-    After a local error, such as no route for the address family or no free file descriptor, the request was never sent.
+    A local error, such as no route for the address family or no free file descriptor, means that the request was never
+    sent.
     """
     return isinstance(error, TimeoutError | ConnectionError) or error.errno in _NOBODY_THERE
 
@@ -125,7 +126,10 @@ def _no_tls(reason: str) -> tuple[NoAnswer, str]:
 
 
 def _alert(reason: str) -> tuple[NoAnswer, str]:
-    """Classify a TLS error after the handshake, once the server is verified as a machine of this cluster."""
+    """Classify a TLS error that occurs after the handshake.
+
+    The server is by then known to be a machine of this cluster.
+    """
     for name, meaning in _REFUSALS.items():
         if "ALERT" in reason and reason.endswith(name):
             return NoAnswer.DENIED, f"our client certificate is refused: {meaning} ({reason})"

@@ -27,10 +27,10 @@ _TELLING = (
     NoAnswer.NOT_ASKED,
     NoAnswer.FOREIGN,
 )
-"""Failure reasons in order of precedence, used to choose one when a machine fails at several addresses.
+"""Failure reasons in order of precedence. If a machine fails at several addresses, the one listed first is reported.
 
-UNREACHABLE wins only if the machine was queried and showed no sign of life at any address. A response from an unrelated
-host is no sign of life, and an address without a route (IPv6) is no evidence.
+So UNREACHABLE is reported only if the machine was queried and responded at none of its addresses. A response from an
+unrelated host does not count, and neither does an address without a route (IPv6).
 """
 
 
@@ -59,11 +59,13 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """Query every address of the target machine, and return its own response if there is one.
+        """Query all addresses of the target machine, and return the machine's own response if there is one.
 
-        Otherwise return the failure, or, if no address failed, the first response from a different machine. Such a
-        response never hides a failure, because a virtual address moves to a peer exactly when its owner hangs. All
-        addresses are queried in parallel, so it does not use up the timeout either.
+        Otherwise return the failure. Only if no address failed, return the first response that came from a different
+        machine.
+
+        A failure takes precedence because a virtual IP moves to a peer exactly when its owner hangs. The addresses are
+        queried in parallel, so that a peer's response does not use up the timeout.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]

@@ -11,7 +11,7 @@ from guards.talos.talosctl import Unavailable, session
 PATIENCE = 30.0
 """Seconds to wait for the sidecar to pull its image and copy talosctl.
 
-If it takes longer, a later precondition evaluation finds talosctl.
+If the sidecar takes longer, talosctl is picked up when the preconditions are evaluated again.
 """
 
 

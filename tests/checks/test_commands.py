@@ -87,7 +87,7 @@ def test_doctor_warns_about_a_promql_check_that_queries_the_alerts_metric(
     assert [row["result"] for row in rows if row["check"] == "health-checks"] == results
 
 
-def test_plan_does_not_contact_a_check_url_that_is_only_in_the_local_config_file(
+def test_plan_does_not_contact_the_url_of_a_health_check_that_is_configured_but_not_yet_installed(
     source: Source, cluster: Installation
 ) -> None:
     source.script = [listing(volume("a"))]

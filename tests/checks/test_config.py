@@ -199,7 +199,7 @@ def test_skip_for_repair_option_of_a_check_is_passed_to_the_workflow_step(tmp_pa
     assert [(each.skip_for_repair, each.stable_seconds) for each in checks] == [(False, 60), (True, 0)]
 
 
-def test_decoding_rejects_non_boolean_skip_for_repair() -> None:
+def test_decoding_a_health_check_fails_if_skip_for_repair_is_not_a_boolean() -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q"}, "skip_for_repair": "false"}
     with pytest.raises(ValueError, match="skip_for_repair of check a"):
         decode(json.dumps([row]))
@@ -215,7 +215,7 @@ def test_allow_empty_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: 
     assert [each.source.allow_empty for each in checks] == [False, True]
 
 
-def test_check_with_allow_empty_gets_permission_to_read_only_the_namespace_object_it_checks(tmp_path: Path) -> None:
+def test_health_check_with_allow_empty_gets_rbac_to_get_its_target_namespace_and_no_other(tmp_path: Path) -> None:
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
     roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE)]

@@ -24,7 +24,7 @@ def test_a_hanging_evaluation_delays_neither_the_step_nor_another_check() -> Non
         stop.set()
 
 
-def test_unknown_or_crashed_check_does_not_pass_and_step_is_woken_only_when_passing_changes() -> None:
+def test_monitor_wakes_the_step_only_when_a_check_starts_or_stops_passing() -> None:
     script = [PASS, PASS, Outcome(State.UNKNOWN, ""), Outcome(State.FAILING, ""), PASS]
     wakes, seen = [], []
     monitor = Monitor({QUICK: lambda: script.pop(0)}, StandingClock(NOW), lambda: wakes.append(len(seen)))

@@ -84,7 +84,7 @@ def test_allow_empty_fails_if_the_api_is_not_served(source: Source, versions: di
     assert source.evaluator(volumes(allow_empty=True))().state is State.FAILING
 
 
-def test_allow_empty_fails_for_a_missing_named_object(source: Source) -> None:
+def test_check_on_a_named_object_fails_if_it_is_missing_even_with_allow_empty(source: Source) -> None:
     source.script = [reply(404, {"details": {"name": "a"}})]
     assert source.evaluator(volumes(namespace="storage", name="a", allow_empty=True))().state is State.FAILING
 

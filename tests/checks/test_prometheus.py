@@ -134,7 +134,7 @@ def test_oversized_result_fails(source: Source, check: PrometheusCheck) -> None:
     assert (outcome.state, "aggregate" in outcome.seen) == (State.FAILING, True)
 
 
-def test_tenant_is_sent_only_if_configured(source: Source, check: PrometheusCheck) -> None:
+def test_x_scope_orgid_header_is_sent_only_if_a_tenant_is_configured(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(401, b"no org id"), reply(200, vector("1"))]
     assert "tenant" in source.evaluator(check)().seen
     assert source.evaluator(replace(check, tenant="team-a|team_b"))().state is State.PASSING

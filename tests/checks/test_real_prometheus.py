@@ -95,7 +95,7 @@ def documented(name: str) -> str:
     return CHECKS[name]["prometheus"]["query"]
 
 
-def test_ceph_health_metric_check_already_fails_while_the_matching_alert_is_only_pending(server: Server) -> None:
+def test_ceph_check_fails_on_the_health_metric_before_the_prometheus_alert_starts_firing(server: Server) -> None:
     server.expose("ceph_health_status 0", "")
     assert server.query(documented("ceph-metrics")).state is State.PASSING
     server.expose("ceph_health_status 1", "")
@@ -139,6 +139,6 @@ def test_drbd_query_fails_if_a_copy_is_stale_or_missing(server: Server) -> None:
     assert states == [State.PASSING, State.FAILING, State.FAILING]
 
 
-def test_wrong_password_does_not_pass(server: Server) -> None:
+def test_check_does_not_pass_if_the_prometheus_password_is_wrong(server: Server) -> None:
     outcome = server.query("vector(1)", password=b"wrong")
     assert (outcome.state, "HTTP 401" in outcome.seen) == (State.UNKNOWN, True)

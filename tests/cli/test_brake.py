@@ -87,9 +87,7 @@ class TestTwoRollingPools:
         assert "parallel" in on("release", "--yes").stdout
         assert paused(cluster) == []
 
-    def test_unpausing_second_pool_warns_only_while_the_first_is_still_rolling_out(
-        self, on: Run, cluster: Cluster
-    ) -> None:
+    def test_resuming_a_pool_warns_only_if_another_pool_is_still_rolling_out(self, on: Run, cluster: Cluster) -> None:
         on("brake", "--yes")
         first = on("release", "--pool", "storage", "--yes")
         assert "parallel" not in first.stdout

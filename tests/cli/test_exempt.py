@@ -88,7 +88,7 @@ def test_plan_predicts_the_runs_result_for_a_pool_with_on_delete_strategy_or_max
     assert (len(lab.outdated(FIRST)), len(lab.outdated(SECOND))) == (0, 2)
 
 
-def test_the_machines_of_an_on_delete_pool_are_not_counted_as_updated(lab: Enforced) -> None:
+def test_status_does_not_count_outdated_machines_of_an_on_delete_pool_as_updated(lab: Enforced) -> None:
     lab.person.pool(SECOND).strategy = "OnDelete"
     lab.commit(SECOND)
     assert {each["name"]: each["updated"] for each in lab.document("status")["pools"]}[SECOND] == 0

@@ -66,5 +66,5 @@ def test_plan_and_verify_read_new_control_plane_kind(done: dict[str, Any]) -> No
     assert [each["rule"] for each in findings if each["object"].startswith(KIND)] == ["max-surge"]
 
 
-def test_brake_pauses_and_release_resumes_new_control_plane_kind(done: dict[str, Any]) -> None:
+def test_brake_and_release_commands_work_for_a_newly_registered_control_plane_kind(done: dict[str, Any]) -> None:
     assert [(done[each]["exit"], done[each]["paused"]) for each in ("brake", "release")] == [(0, True), (0, False)]

@@ -18,7 +18,7 @@ def open_gate(lab: Enforced, *argv: str) -> Result:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", [CP, FIRST, SECOND])
-def test_gate_open_for_a_machine_lets_exactly_that_machine_go_despite_the_hold_annotation(
+def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is_on_hold(
     lab: Enforced, pool: str
 ) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "freeze"
@@ -49,7 +49,9 @@ def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab:
 
 
 @pytest.mark.thorough
-def test_control_plane_override_waits_until_provider_selects_that_machine(lab: Enforced) -> None:
+def test_override_for_a_control_plane_machine_has_no_effect_until_the_provider_picks_it_for_removal(
+    lab: Enforced,
+) -> None:
     lab.commit(CP)
     *others, last = lab.outdated(CP)
     assert f"annotate machine {last} {DELETE_MACHINE}=true" in open_gate(lab, "--machine", last).stdout
@@ -92,7 +94,9 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
 
 
 @pytest.mark.thorough
-def test_just_closed_override_allows_no_removal_but_is_counted_against_the_budget(lab: Enforced) -> None:
+def test_override_revoked_by_gate_close_removes_no_machine_but_at_first_still_counts_against_the_budget(
+    lab: Enforced,
+) -> None:
     lab.commit(FIRST, SECOND)
     open_gate(lab, "--machine", lab.outdated(SECOND)[0])
     lab.cli("gate", "close")

@@ -29,7 +29,9 @@ def open_gate(lab: Enforced, machine: str) -> int:
 
 
 @pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (faults.pressure, 60)])
-def test_suggested_override_removes_unavailable_machine_held_by_check(lab: Enforced, fault, minutes: int) -> None:
+def test_suggested_gate_open_command_unblocks_an_unavailable_machine_that_a_health_check_blocks(
+    lab: Enforced, fault, minutes: int
+) -> None:
     lab.commit(FIRST)
     *healthy, down = lab.outdated(FIRST)
     fault(lab.person, down)
@@ -48,7 +50,7 @@ def test_suggested_override_unblocks_held_scale_down(lab: Enforced) -> None:
     assert (len(lab.outdated(FIRST)), len(lab.person.machines(lab.person.pool(FIRST)))) == (1, 2)
 
 
-def test_suggested_override_removes_control_plane_machine_held_by_dependency_cycle(lab: Enforced) -> None:
+def test_suggested_override_unblocks_a_control_plane_and_workers_that_wait_for_each_other(lab: Enforced) -> None:
     for pool in (CP, FIRST):
         lab.person.change(pool, version=NEW_VERSION)
     lab.person.advance(60)
@@ -75,7 +77,7 @@ def test_overrides_remove_several_broken_workers_one_by_one(lab: Enforced) -> No
     assert (lab.outdated(FIRST), len(lab.outdated(SECOND))) == ([healthy], 1)
 
 
-def test_a_broken_worker_of_another_machine_set_needs_its_own_override(lab: Enforced) -> None:
+def test_gate_open_for_one_broken_worker_does_not_cover_a_broken_worker_in_another_machine_set(lab: Enforced) -> None:
     lab.commit(FIRST)
     open_gate(lab, f"{FIRST}-1")
     lab.person.advance(HOURS)
@@ -94,7 +96,7 @@ def test_a_broken_worker_of_another_machine_set_needs_its_own_override(lab: Enfo
 
 
 @pytest.mark.parametrize("polling", [True, False])
-def test_gate_close_clears_current_machine_sets_recorded_in_the_permit_only_if_the_run_is_dead(
+def test_gate_close_clears_the_current_sets_field_only_if_the_run_has_stopped_polling(
     lab: Enforced, polling: bool
 ) -> None:
     lab.commit(FIRST)

@@ -95,7 +95,7 @@ def test_status_warns_about_long_unused_permit_instead_of_blaming_controller_bac
 
 
 @pytest.mark.thorough
-def test_permit_unused_during_controller_back_off_is_only_informational(lab: Enforced) -> None:
+def test_status_reports_an_unused_permit_as_information_while_the_controller_is_backing_off(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.permit(FIRST)
@@ -143,7 +143,9 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
 
 
 @pytest.mark.thorough
-def test_gate_open_is_suggested_instead_of_submit_when_more_machines_are_down_than_budget_allows(lab: Enforced) -> None:
+def test_cli_suggests_gate_open_and_not_submit_when_more_machines_are_down_than_the_budget_allows(
+    lab: Enforced,
+) -> None:
     lab.commit(FIRST)
     healthy, *down = lab.outdated(FIRST)
     for name in down:

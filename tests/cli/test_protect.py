@@ -38,7 +38,7 @@ def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
         ({}, {"enforce": True, "clusterApiUser": "a' || true"}, "clusterApiUser.*a Kubernetes user name"),
     ],
 )
-def test_protect_without_enforce_mode_and_invalid_cluster_api_user_are_rejected(
+def test_config_is_rejected_if_protect_is_set_without_enforce_or_if_cluster_api_user_is_invalid(
     tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str
 ) -> None:
     with pytest.raises(SiteError, match=problem):

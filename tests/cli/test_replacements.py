@@ -71,7 +71,7 @@ def test_unfinished_replacement_blocks_the_next_machine_even_when_no_run_is_acti
 
 
 @pytest.mark.parametrize("readable", [True, False])
-def test_rollout_is_not_reported_complete_while_its_last_replacement_is_recorded_as_unfinished(
+def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_finished(
     lab: Enforced, run: Run, folder: Path, readable: bool
 ) -> None:
     fail_after_the_last_machine(lab)
@@ -92,7 +92,7 @@ def test_rollout_is_not_reported_complete_while_its_last_replacement_is_recorded
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
 
 
-def test_replacement_without_soak_time_or_check_is_shown_as_finished_even_after_its_run_is_deleted(
+def test_status_sees_a_replacement_finish_after_its_run_is_deleted_if_no_soak_or_check_is_set(
     lab: Enforced,
 ) -> None:
     lab.commit(FIRST)
@@ -103,7 +103,7 @@ def test_replacement_without_soak_time_or_check_is_shown_as_finished_even_after_
     assert replacements(lab) == []
 
 
-def test_status_suggests_only_submit_after_a_machine_was_deleted_between_runs(lab: Enforced) -> None:
+def test_only_command_that_status_suggests_is_submit_after_a_machine_was_deleted_between_runs(lab: Enforced) -> None:
     lab.commit(SECOND)
     assert supervise(lab, 120, lambda: True).exit == 0
     lab.person.drop_workflow(RUN)
@@ -122,7 +122,7 @@ def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes
     assert f"replacement of {LAST}  closed" in changes(before, Status.model_validate(lab.document("status")))
 
 
-def test_long_failing_check_warns_and_suggests_only_the_override_command(lab: Enforced) -> None:
+def test_status_warns_of_a_long_failing_health_check_and_suggests_overriding_the_gate(lab: Enforced) -> None:
     fail_after_the_first_machine(lab, 75)
     (insight,) = insights(lab, "check")
     (command,) = insight["commands"]

@@ -37,7 +37,7 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
 
 
 @pytest.mark.plays.with_args(handover)
-def test_overlap_of_a_starting_and_a_deleting_control_plane_machine_is_tolerated_and_logged_as_g3(
+def test_run_succeeds_and_logs_rule_g3_if_a_control_plane_machine_is_deleted_while_another_starts(
     played: tuple[Run, Recording, str],
 ) -> None:
     run, seen, log = played
@@ -123,7 +123,7 @@ def no_grace(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(no_grace)
-def test_overlap_of_starting_and_deleting_machines_violates_the_budget_with_zero_grace_period(played: Breach) -> None:
+def test_without_a_grace_period_deleting_a_machine_while_another_starts_violates_the_budget(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "control-plane", "notReady"))
 

@@ -123,7 +123,7 @@ def test_events_replayed_by_a_restarted_event_source_start_no_run(probe: Trigger
     assert probe.runs() == sorted([*before, run.name])
 
 
-def test_backstop_starts_the_run_for_a_change_that_the_sensor_missed(probe: Trigger) -> None:
+def test_periodic_resync_starts_a_run_for_a_change_that_the_sensor_missed(probe: Trigger) -> None:
     pinned(probe)
     probe.apply("cron-workflow-capi-rollout.yaml")
     probe.management.run("argo", "cron", "suspend", "-n", "argo", BACKSTOP)  # its schedule could fire meanwhile

@@ -47,7 +47,9 @@ def gate(management: Management, scope: str) -> Iterator[Gate]:
 
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
-def test_gate_admits_writes_only_for_the_exempt_pool(gate: Gate, scope: str, version: str) -> None:
+def test_gate_admits_removals_in_an_exempt_pool_and_still_rejects_them_in_other_pools(
+    gate: Gate, scope: str, version: str
+) -> None:
     answers = {name: case.play(gate, version) for name, case in (WORKERS | CONTROL_PLANE | OTHER_POOLS).items()}
     admitted = {name for name, answer in answers.items() if answer.code < 300}
     held = {name for name, answer in answers.items() if "held by capi-rollout" in answer.message}

@@ -224,14 +224,18 @@ def test_policy_rejects_gated_writes_without_a_valid_permit_or_override(gate: Ga
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", ADMITTED)
-def test_policy_admits_permitted_overridden_and_ungated_writes(gate: Gate, name: str, version: str) -> None:
+def test_policy_admits_writes_that_have_a_permit_or_an_override_or_that_need_neither(
+    gate: Gate, name: str, version: str
+) -> None:
     answer = ADMITTED[name].play(gate, version)
     assert answer.code in (200, 201), answer.message
 
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
-def test_disabling_each_cel_clause_flips_the_result_of_its_case(gate: Gate, name: str) -> None:
+def test_removing_any_cel_clause_from_the_policy_flips_the_result_of_the_request_that_tests_it(
+    gate: Gate, name: str
+) -> None:
     (clause, replacement), text = CLAUSES[name], json.dumps(gate.policy)
     assert text.count(clause) == 1
     gate.apply(json.loads(text.replace(clause, replacement).replace("'capi-rollout gate", "'mutant capi-rollout gate")))
@@ -309,7 +313,9 @@ def test_crd_stores_every_permit_and_replacement_field_that_a_run_writes(gate: G
     assert is_stored(written)
 
 
-def test_suggested_close_command_removes_only_its_own_replacement_record(gate: Gate, management: Management) -> None:
+def test_command_suggested_for_deleting_one_replacement_record_keeps_the_other_records(
+    gate: Gate, management: Management
+) -> None:
     record = {"pool": "workers/w", "openedAt": THEN}
     status = permit("Machine") | {"replacements": {"w-1": record, "w-2": record}, "roster": {"workers/w": "w-3"}}
     gate.set_status(status)

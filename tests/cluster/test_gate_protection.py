@@ -253,7 +253,7 @@ def test_deleting_a_protected_pool_or_scaling_it_down_beyond_the_budget_is_rejec
 
 
 @pytest.mark.parametrize("name", ADMITTED)
-def test_harmless_overridden_or_exempt_pool_deletions_and_scale_downs_are_admitted(gate: Gate, name: str) -> None:
+def test_pool_deletion_or_scale_down_is_admitted_if_it_is_harmless_overridden_or_exempt(gate: Gate, name: str) -> None:
     answer = ADMITTED[name].play(gate)
     assert answer.code in (200, 202), answer.message
 

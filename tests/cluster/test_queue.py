@@ -92,7 +92,7 @@ def other(management: Management) -> Run:
     return run
 
 
-def test_run_of_another_cluster_does_not_queue(first: Run, second: Run, other: Run) -> None:
+def test_run_does_not_wait_for_the_active_run_of_a_different_cluster(first: Run, second: Run, other: Run) -> None:
     other.pod("workers")
     assert (first.phase, second.phase, other.phase) == ("Running", "Pending", "Running")
 
@@ -107,7 +107,7 @@ def test_queued_run_finds_the_cluster_converged_after_the_first_run_ends(
     assert second.workflow()["status"]["startedAt"] >= first.workflow()["status"]["finishedAt"]
 
 
-def test_run_of_another_cluster_completes_and_skips_the_control_plane(other: Run) -> None:
+def test_workers_rollout_of_a_second_cluster_completes_without_waiting_for_the_first_cluster(other: Run) -> None:
     assert (other.ended(300).exit, other.output("preflight", "decision")) == (0, "roll")
     assert {node["phase"] for node in other.nodes("workers")} == {"Succeeded"}
     assert {node["type"] for node in other.nodes("control-plane")} == {"Skipped"}

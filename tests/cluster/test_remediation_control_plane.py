@@ -161,7 +161,7 @@ def test_each_etcd_risk_is_logged_with_its_rule_and_nothing_is_rebooted(
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
-def test_run_reboots_the_stuck_machine_once_the_etcd_faults_and_the_hold_are_cleared(
+def test_stuck_machine_is_rebooted_once_etcd_is_healthy_and_the_hold_annotation_is_removed(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     *_, after = played

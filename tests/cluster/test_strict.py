@@ -114,7 +114,9 @@ def paused_roll(management: Management, lab: str) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("untouched", "paused_roll")
-def test_entrypoint_that_skips_preflight_still_applies_its_checks(management: Management) -> None:
+def test_preflight_checks_still_apply_if_the_submitted_entrypoint_skips_the_preflight_step(
+    management: Management,
+) -> None:
     run = started(management, entrypoint="workers").ended()
     said = run.nodes("report")[-1]["message"]  # with a step as entrypoint, the Workflow's message is Argo's own
     assert (run.phase, said.startswith("main: Error (exit code 3): refused: ")) == ("Failed", True), said
@@ -149,7 +151,9 @@ def test_run_succeeds_with_a_huge_active_deadline_seconds_and_fails_with_a_tiny_
     ],
     ids=lambda spec: next(iter(spec)),
 )
-def test_spec_overrides_that_could_bypass_safeguards_are_rejected(management: Management, spec: Object) -> None:
+def test_submitted_workflow_is_rejected_if_it_overrides_the_service_account_pod_spec_mutex_or_hooks(
+    management: Management, spec: Object
+) -> None:
     run = started(management, **spec).ended()
     assert run.phase == "Error", run.message
     assert not run.workflow()["status"].get("nodes"), "no pod was ever made"

@@ -71,7 +71,7 @@ def test_workers_step_starts_after_the_control_plane_step_ends(played: Rolled) -
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_log_has_one_line_per_change_with_machine_counts_and_names(played: Rolled) -> None:
+def test_log_shows_machine_counts_and_names_and_does_not_repeat_a_line_while_nothing_changes(played: Rolled) -> None:
     lines = [line for line in played.log.splitlines() if not line.startswith("time=")]
     name = f"{played.lab}-cp-"
     assert "watch mode" in lines[0]

@@ -87,7 +87,7 @@ def test_per_cluster_config_values_reach_the_steps_through_the_site_values_param
     assert "47m" in told["siteValues"]
 
 
-def test_refusal_fails_the_run_and_argo_list_shows_the_status_message(management: Management, workers: str) -> None:
+def test_run_refused_by_preflight_fails_and_argo_list_shows_the_reason(management: Management, workers: str) -> None:
     run = management.submit(workers, "--scope", "control-plane").ended()
     assert (run.phase, run.exit) == ("Failed", 3)
     sentence = "Cluster shape: controlPlaneProvider is talos"

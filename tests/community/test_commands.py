@@ -14,7 +14,7 @@ from workflows.status.explain import explanation
 
 
 @pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])
-def test_status_warns_of_a_deletion_blocked_by_etcd_quorum_or_a_hook_the_provider_is_not_handling(
+def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a_deletion(
     rule: str, cause: str
 ) -> None:
     now = reader(world(rule, 10)).poll()

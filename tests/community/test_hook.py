@@ -33,7 +33,7 @@ def stages(world: Simulation, after: float = 0) -> dict[str, str]:
     return {each.subject.removeprefix("Machine "): each.rule for each in deletion_findings(poll)}
 
 
-def test_blocked_drain_keeps_being_reported_as_drain(world: Simulation) -> None:
+def test_machine_whose_drain_is_blocked_is_still_reported_as_draining_after_30_minutes(world: Simulation) -> None:
     world.plan("cp-2", drain=NEVER)
     assert stages(world) == {"cp-1": "drain"}
     assert stages(world, 30 * MINUTE) == {"cp-2": "drain"}
@@ -55,7 +55,9 @@ def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdu
     assert "cp-1" not in stages(world, MINUTE)
 
 
-def test_long_drain_does_not_make_the_etcd_hook_overdue_when_its_start_time_is_missing(world: Simulation) -> None:
+def test_time_spent_draining_does_not_count_toward_the_etcd_hook_timeout_if_hook_start_is_unknown(
+    world: Simulation,
+) -> None:
     community_faults.stop_provider(world)
     world.advance(MINUTE)
     machine = faults.named(world, "cp-1")
@@ -66,7 +68,9 @@ def test_long_drain_does_not_make_the_etcd_hook_overdue_when_its_start_time_is_m
         assert stages(world) == {"cp-1": expected}
 
 
-def test_stopped_provider_is_reported_even_if_it_earlier_held_the_deletion_for_etcd_quorum(world: Simulation) -> None:
+def test_deletion_is_reported_as_unhandled_if_the_provider_stops_while_waiting_for_etcd_quorum(
+    world: Simulation,
+) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     world.advance(2 * MINUTE)
     community_faults.stop_provider(world)
@@ -74,7 +78,7 @@ def test_stopped_provider_is_reported_even_if_it_earlier_held_the_deletion_for_e
 
 
 @pytest.mark.parametrize(("kind", "name"), [("TalosControlPlane", "cp"), ("Cluster", "homelab")])
-def test_deletion_is_reported_as_unhandled_by_a_paused_provider_even_if_held_for_etcd_quorum(
+def test_deletion_that_waited_for_etcd_quorum_is_reported_as_unhandled_once_the_provider_is_paused(
     world: Simulation, kind: str, name: str
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -83,7 +87,7 @@ def test_deletion_is_reported_as_unhandled_by_a_paused_provider_even_if_held_for
     assert stages(world) == {"cp-1": "unserved-hook"}
 
 
-def test_second_deletion_is_reported_as_unhandled_by_the_provider_while_the_first_is_draining(
+def test_second_deleting_machine_is_reported_as_not_yet_handled_by_provider_while_the_first_drains(
     world: Simulation,
 ) -> None:
     faults.delete(world, "cp-2")
@@ -99,7 +103,7 @@ def test_deletion_without_the_etcd_hook_blocks_all_other_deletions(world: Simula
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 
-def test_deletion_held_for_quorum_is_reported_as_waiting_at_etcd_hook_if_events_are_forbidden(
+def test_wait_for_quorum_is_reported_as_a_plain_etcd_hook_wait_if_events_cannot_be_listed(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")

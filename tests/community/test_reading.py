@@ -50,7 +50,7 @@ def test_changing_image_factory_patches_infrastructure_or_version_makes_machines
     assert differences(observer.poll()) == {field}
 
 
-def test_v1beta1_only_field_change_is_detected_at_the_first_poll_after_a_provider_upgrade() -> None:
+def test_first_poll_after_a_provider_upgrade_detects_a_change_to_a_field_that_is_new_in_v1beta1() -> None:
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()
@@ -65,7 +65,9 @@ def test_v1beta1_only_field_change_is_detected_at_the_first_poll_after_a_provide
         pytest.param(lambda world, observer: world.advance(5) or observer.poll(), id="the hook appears"),
     ],
 )
-def test_provider_upgrade_without_a_spec_change_is_detected(poll: Callable[[Simulation, Observer], Snapshot]) -> None:
+def test_switch_to_the_community_provider_is_detected_although_the_control_plane_spec_is_unchanged(
+    poll: Callable[[Simulation, Observer], Snapshot],
+) -> None:
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()

@@ -81,7 +81,7 @@ def test_remediation_deletes_a_machine_with_the_etcd_hook_and_mentions_the_drain
 
 
 @pytest.mark.parametrize("flaw", ["no hook", "a peer is being cleaned up"])
-def test_remediation_reboots_but_does_not_delete_if_the_etcd_hook_is_missing_or_busy_with_a_peer(flaw: str) -> None:
+def test_remediation_only_reboots_if_the_etcd_hook_is_missing_or_another_machine_is_leaving_etcd(flaw: str) -> None:
     cluster = broken_replacement()
 
     def strike() -> None:
@@ -98,7 +98,9 @@ def test_remediation_reboots_but_does_not_delete_if_the_etcd_hook_is_missing_or_
 
 
 @pytest.mark.parametrize("seconds", range(5, 70, 10))
-def test_watch_mode_run_survives_a_provider_upgrade_and_a_v1beta1_only_change(seconds: int) -> None:
+def test_watch_mode_run_succeeds_if_the_provider_is_upgraded_and_a_field_new_in_v1beta1_then_changes(
+    seconds: int,
+) -> None:
     cluster = Cluster("cp", enforce=False)
     cluster.silent_watches = True
     cluster.after(seconds, cluster.upgrade_provider)
@@ -140,7 +142,7 @@ def test_enforce_mode_is_refused_if_the_configured_talos_provider_is_not_the_ins
     assert cluster.grants == []
 
 
-def test_provider_upgrade_ends_an_enforced_run_before_an_unpermitted_deletion() -> None:
+def test_enforce_mode_run_fails_before_the_next_deletion_if_the_provider_is_upgraded_mid_run() -> None:
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", cluster.upgrade_provider)
     ended = cluster.run()

@@ -53,7 +53,7 @@ def values(record: object, names: str) -> tuple[Any, ...]:
 
 
 @pytest.mark.parametrize("name", STATES)
-def test_every_run_state_key_stored_by_the_earlier_release_is_still_a_run_state_field(name: str) -> None:
+def test_no_run_state_field_that_an_earlier_release_stored_has_been_renamed_or_removed(name: str) -> None:
     """Unknown keys are ignored, so a renamed field would silently read as its default."""
     progress = json.loads(stored(name)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
     assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
@@ -133,7 +133,7 @@ def test_permit_and_override_are_read_from_a_rollout_permit_of_the_earlier_relea
     assert gate.message.endswith("cp-2 is held: check storage does not pass (rebuilding) [check]")
 
 
-def test_worker_permit_revoked_by_the_earlier_release_is_read_as_revoked() -> None:
+def test_worker_permit_that_an_earlier_release_revoked_is_still_read_as_revoked() -> None:
     gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").progress
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
@@ -164,7 +164,7 @@ def test_approval_request_of_a_suspended_run_is_read_from_a_lease_of_the_earlier
     assert list(memory.told) == ["2351e6a255fff096", "31241366b95ecac8", "cb4a0bc857b6995b", "6903fadd77255fd4"]
 
 
-def test_rollout_permit_of_a_run_suspended_by_the_earlier_release_has_only_a_revoked_permit() -> None:
+def test_revoked_permit_of_a_suspended_run_is_read_as_the_earlier_release_stored_it() -> None:
     gate = parse_gate(stored("suspended")["RolloutPermit"])
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:02:08"), at("00:17:26"))
@@ -194,7 +194,7 @@ def test_check_soak_and_approval_parameters_encoded_by_the_earlier_release_are_d
     ]
 
 
-def test_same_checks_config_is_encoded_exactly_as_by_the_earlier_release(tmp_path: Path) -> None:
+def test_health_checks_parameter_is_encoded_exactly_as_in_the_earlier_release(tmp_path: Path) -> None:
     config = tmp_path / "rollout.yaml"
     config.write_text(json.loads((HERE / "releases/de0afab.json").read_text())["enforced.yaml"])
     site = Site.load(config)

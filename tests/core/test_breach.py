@@ -21,7 +21,7 @@ def test_two_deleting_machines_violate_budget_rule_g1_at_the_first_poll() -> Non
     assert says(verdict.sentence, "deleting (w-1, w-2)", "1 allowed")
 
 
-def test_budget_rule_g1_counts_deleting_machines_that_are_still_ready() -> None:
+def test_deleting_machines_count_against_the_budget_even_while_they_are_still_ready() -> None:
     still_ready = {"ready": machine("x").ready}
     seen = snapshot(deleting("w-1", **still_ready), deleting("w-2", **still_ready), old("w-3"))
     verdict = last([seen], parameters(), WORKERS)
@@ -101,7 +101,7 @@ def test_g5_missing_replicas_fail_the_run_after_three_polls_and_thirty_seconds()
     assert rules(verdicts[-1]) == {"G5"}
 
 
-def test_g5_missing_replicas_need_three_polls_regardless_of_elapsed_time() -> None:
+def test_missing_replicas_fail_the_run_only_at_the_third_poll_even_if_enough_time_has_passed() -> None:
     verdicts = watch(gap(0, 60, 61), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, Exit.REFUSED]
 
@@ -112,12 +112,12 @@ def test_g5_missing_replica_timer_resets_when_the_replica_appears() -> None:
     assert all(v.exit is None for v in verdicts)
 
 
-def test_g5_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None:
+def test_run_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None:
     assert watch(gap(0), parameters(), WORKERS)[0].poll_within.total_seconds() == 10
 
 
 @pytest.mark.parametrize("limit", ["1", "2"])
-def test_g5_missing_replicas_are_compared_with_the_configured_budget(limit: str) -> None:
+def test_rule_g5_fails_the_run_only_if_more_replicas_are_missing_than_the_budget_allows(limit: str) -> None:
     verdict = last(gap(0, 15, 30), parameters(maxConcurrentUnavailable=limit), WORKERS)
     assert verdict.exit is (Exit.REFUSED if limit == "1" else None)
 

@@ -40,7 +40,7 @@ def at(second: float, ahead: float, *machines: Machine) -> Snapshot:
 @EACH
 @pytest.mark.parametrize("moment", [0, 1, 2])
 @pytest.mark.parametrize(("rule", "state"), [("G1", deleting), ("G2", down)])
-def test_two_unavailable_machines_violate_the_budget_at_once_despite_a_clock_jump(
+def test_clock_jump_does_not_delay_the_budget_violation_for_two_unavailable_machines(
     jump: int, moment: int, rule: str, state: Callable[..., Machine]
 ) -> None:
     """The budget violation is placed at the first poll, at the poll that sees the clock jump, or at the next one."""
@@ -60,7 +60,7 @@ def overlap(second: float, ahead: float) -> Snapshot:
 
 @EACH
 @pytest.mark.parametrize("moment", [20, 60, 119])
-def test_grace_period_for_overlapping_replacements_is_measured_on_the_local_clock(jump: int, moment: int) -> None:
+def test_server_clock_jump_does_not_change_how_long_two_replacements_may_overlap(jump: int, moment: int) -> None:
     """A forward jump of the API server's clock does not shorten the grace period, and a backward jump does not extend
     it.
     """
@@ -70,14 +70,14 @@ def test_grace_period_for_overlapping_replacements_is_measured_on_the_local_cloc
 
 
 @EACH
-def test_clock_jump_does_not_extend_the_grace_period_of_a_newly_seen_replacement_overlap(jump: int) -> None:
+def test_clock_jump_does_not_extend_how_long_a_starting_and_a_deleting_machine_may_overlap(jump: int) -> None:
     before = at(-10, 0, old("cp-2"), starting("cp-4", created=after(-300)), old("cp-3"))
     verdicts = watch([before, *(overlap(s, jump) for s in (1, 60, 100, 122))], parameters(), CP)
     assert verdicts[-1].exit is Exit.REFUSED
 
 
 @EACH
-def test_missing_replicas_violate_the_budget_after_thirty_real_seconds(jump: int) -> None:
+def test_missing_replicas_fail_the_run_after_thirty_seconds_regardless_of_a_clock_jump(jump: int) -> None:
     def gap(second: float, ahead: float) -> Snapshot:
         return at(second, ahead, starting("w-4"), old("w-3"))
 
@@ -86,7 +86,7 @@ def test_missing_replicas_violate_the_budget_after_thirty_real_seconds(jump: int
 
 
 @EACH
-def test_completion_needs_thirty_real_seconds_of_stability(jump: int) -> None:
+def test_run_completes_only_after_thirty_stable_seconds_even_if_the_server_clock_jumps(jump: int) -> None:
     whole = tuple(machine(one.name) for one in ROLLING)
     verdicts = watch([at(s, jump if s else 0, *whole) for s in (0, 10, 20, 29)], parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
@@ -128,14 +128,14 @@ def test_run_with_a_constantly_jumping_clock_fails_at_the_deadline_given_in_its_
     assert any("12:11:00 UTC" in finding.text for finding in verdicts[-2].findings)
 
 
-def test_each_clock_jump_resets_the_time_from_which_object_ages_are_measured() -> None:
+def test_object_ages_restart_from_zero_each_time_the_api_server_clock_jumps() -> None:
     memory = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
         memory = advance(memory, poll, parameters()).memory
     assert memory.ages_since == after(20)
 
 
-def test_jumping_clock_timeout_keeps_counting_across_a_pod_restart() -> None:
+def test_run_times_out_if_the_server_clock_keeps_jumping_even_across_a_pod_restart() -> None:
     step = Step().see(at(0, 0), *(at(30 + 30 * n, 60 * (n % 2 == 0)) for n in range(10)))
     step.restart(330).see(*(at(331 + 30 * n, 60 * (n % 2 == 0)) for n in range(11)))
     assert Exit.TIMED_OUT in step.exits
@@ -181,7 +181,7 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_pod_restart_adds_at_most_five_minutes_of_downtime_to_stored_durations(gap: int) -> None:
+def test_gap_between_two_pods_adds_at_most_five_minutes_to_the_runs_timers(gap: int) -> None:
     """The five-minute cap applies to every stored duration, because the clocks of the old and the
     new pod may differ.
     """
@@ -200,7 +200,7 @@ def test_pod_restart_adds_at_most_five_minutes_of_downtime_to_stored_durations(g
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_state_other_than_local_timestamps_is_unchanged_by_a_restart(gap: int) -> None:
+def test_pod_restart_changes_no_persisted_run_state_except_timestamps_from_the_pods_clock(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
     for field in fields(RunState):
@@ -211,7 +211,9 @@ def test_state_other_than_local_timestamps_is_unchanged_by_a_restart(gap: int) -
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_object_ages_reset_if_a_pod_restart_took_too_long_or_the_clock_went_backwards(gap: int, anew: bool) -> None:
+def test_new_pod_measures_object_ages_from_zero_after_a_long_gap_or_if_its_clock_is_behind(
+    gap: int, anew: bool
+) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
     kept = replace(lasting_part(remembered()), ages_since=None)
     assert resumed(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
@@ -219,7 +221,7 @@ def test_object_ages_reset_if_a_pod_restart_took_too_long_or_the_clock_went_back
     assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
 
 
-def test_lifecycle_stage_is_stored_in_the_lease_only_for_starting_or_down_machines() -> None:
+def test_lease_stores_the_startup_progress_only_of_machines_that_are_starting_or_down() -> None:
     """A healthy machine's lifecycle stage can be observed again after a restart; for other machines, the stage's start
     time would be lost.
     """
@@ -229,7 +231,7 @@ def test_lifecycle_stage_is_stored_in_the_lease_only_for_starting_or_down_machin
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])
-def test_replacement_overlap_first_seen_at_a_clock_jump_gets_its_full_grace_period(ahead: int) -> None:
+def test_clock_jump_does_not_shorten_how_long_a_starting_and_a_deleting_machine_may_both_be_down(ahead: int) -> None:
     """After the API server's clock jumps forward, the Machine's deletion would appear older than the grace period."""
     pair = (deleting("cp-2", since=after(0)), down("cp-4", created_at=after(-600)), old("cp-3"))
     run = Step().see(at(0, 0), *(at(second, ahead, *pair) for second in (10, 129)))

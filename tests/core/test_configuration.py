@@ -78,7 +78,7 @@ def test_machine_deployment_strategy_must_replace_one_machine_without_surge(
         assert says(finding, f"[{rule}]", "MachineDeployment homelab-workers", value)
 
 
-def test_rollout_strategy_error_names_the_field_so_the_verify_command_can_show_its_line() -> None:
+def test_rollout_strategy_error_includes_the_path_of_the_offending_field() -> None:
     pools = [pool(WORKERS, strategy=Strategy(kind, 1, 2)) for kind in ("OnDelete", "RollingUpdate")]
     fields = [".".join(finding.field) for each in pools for finding in strategy_of(each)]
     assert fields == ["type", "rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable"]
@@ -93,7 +93,7 @@ def test_control_plane_of_one_is_refused_and_of_two_needs_an_opt_in() -> None:
     assert of(2, allowTwoControlPlanes="true") == of(3) == of(2, scope="workers") == ""
 
 
-def test_run_is_refused_if_the_cluster_has_no_pool_for_the_requested_scope() -> None:
+def test_run_is_refused_if_it_targets_a_control_plane_or_workers_that_the_cluster_lacks() -> None:
     workers, control_plane = snapshot(pools=(pool(WORKERS),)), snapshot(pools=(pool(CP),))
     for scope in ("all", "control-plane"):
         assert says(only(workers, scope=scope), "[has-pools]", "TalosControlPlane homelab-cp", "--scope workers")
@@ -122,7 +122,7 @@ def test_parallel_deployment_rollouts_beyond_the_budget_are_refused() -> None:
     [(0, (), False), (1, (), True), (0, (old("x-1", pool="extra"),), True)],
     ids=["empty for good", "its machine is gone", "its machine is on its way out"],
 )
-def test_deployment_counts_as_a_parallel_rollout_only_with_machines_or_replicas(
+def test_machine_deployment_with_no_replicas_and_no_machines_does_not_count_as_a_parallel_rollout(
     replicas: int, machines: tuple[Machine, ...], rolls: bool
 ) -> None:
     extra = pool(WORKERS, name="extra", uid="uid-extra", replicas=replicas, unfinished=("an old set",))

@@ -106,7 +106,7 @@ def test_counting_during_an_outage_does_not_compare_machines_pairwise(monkeypatc
     assert workers.explained == 5
 
 
-def test_control_plane_keeps_its_own_budget_beside_a_larger_cluster_wide_one() -> None:
+def test_control_plane_budget_still_applies_if_the_cluster_wide_budget_is_larger() -> None:
     assert [*counted(budgetScope="cluster", maxConcurrentUnavailable="2")] == ["cluster", "control-plane"]
 
 

@@ -35,7 +35,7 @@ def test_completion_needs_three_polls_regardless_of_elapsed_time() -> None:
     assert [v.exit for v in verdicts] == [None, None, Exit.DONE]
 
 
-def test_flapping_machine_restarts_the_completion_count() -> None:
+def test_flapping_machine_restarts_the_period_for_which_all_must_be_ready_before_the_step_succeeds() -> None:
     flap = snapshot(down("cp-1"), machine("cp-2"), machine("cp-3"), at=after(20))
     looks = [snapshot(at=after(0)), snapshot(at=after(10)), flap, *(snapshot(at=after(s)) for s in (30, 40, 59, 60))]
     verdicts = watch(looks, parameters(), CP)
@@ -120,7 +120,7 @@ def test_worker_progress_does_not_reset_the_control_plane_timeout() -> None:
 # what must not change under a run
 
 
-def test_a_change_of_replicas_ends_the_run() -> None:
+def test_run_fails_if_control_plane_replicas_change_while_it_is_running() -> None:
     looks = [snapshot(), snapshot(pools=(pool(CP, replicas=5, generation=2), pool(WORKERS)), at=after(10))]
     verdict = last(looks, parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -168,12 +168,12 @@ def test_deleting_or_recreating_the_cluster_or_a_pool_fails_the_run(changed: Sna
     assert rules(verdict) >= {"identity"}
 
 
-def test_g6_orphaned_machines_are_reported() -> None:
+def test_machine_without_an_owner_is_reported_under_rule_g6() -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2"), machine("cp-3"), machine("cp-9", pool="", foreign="has no owner"))
     assert "G6" in rules(last([seen], parameters(), CP))
 
 
-def test_control_plane_progress_keeps_the_workers_from_timing_out() -> None:
+def test_workers_step_does_not_time_out_while_the_control_plane_is_making_progress() -> None:
     """MachineSets create no machines until the control plane is stable; the control plane does not wait for workers."""
     still = [machine("w-2"), machine("w-3")]
     looks = [snapshot(old("cp-1"), old("cp-2"), old("cp-3"), *still)]

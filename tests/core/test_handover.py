@@ -36,7 +36,7 @@ def overlap(at: datetime = NOON, **changes: object) -> Snapshot:
     return snapshot(deleting("cp-2", since=NOON), new(**changes), old("cp-3"), at=at)
 
 
-def test_rule_g3_tolerates_one_starting_plus_one_deleting_machine_and_names_both() -> None:
+def test_rule_g3_lets_one_control_plane_machine_start_while_another_is_deleted_and_names_both() -> None:
     verdict = last([overlap()], parameters(), CP)
     assert verdict.exit is None
     assert "G3" in rules(verdict)
@@ -44,7 +44,7 @@ def test_rule_g3_tolerates_one_starting_plus_one_deleting_machine_and_names_both
 
 
 @pytest.mark.parametrize(("grace", "second", "ends"), [("2m", 119, False), ("2m", 120, True), ("0s", 0, True)])
-def test_overlapping_replacements_are_tolerated_for_the_grace_period_since_the_deletion_began(
+def test_two_replacements_may_overlap_for_a_grace_period_that_starts_with_the_second_deletion(
     grace: str, second: int, ends: bool
 ) -> None:
     verdict = last([overlap(at=after(second))], parameters(handoverGrace=grace), CP)
@@ -64,7 +64,7 @@ def test_overlap_with_a_deletion_is_not_tolerated_for_an_orphaned_machine_or_one
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_outdated_starting_machine_may_overlap_with_a_deletion_only_if_it_is_the_newest() -> None:
+def test_outdated_machine_may_be_starting_during_another_deletion_only_if_it_is_the_newest_machine() -> None:
     """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
@@ -89,7 +89,7 @@ def test_previously_ready_machine_that_fails_during_another_deletion_violates_th
     ],
     ids=["two-deleting", "two-starting"],
 )
-def test_larger_budget_does_not_extend_the_overlap_exception_to_more_than_two_machines(
+def test_three_starting_or_deleting_control_plane_machines_violate_a_budget_of_two(
     machines: tuple[Machine, ...],
 ) -> None:
     """Three of five are down with a budget of two; G3 covers exactly one deleting and one starting machine."""
@@ -112,7 +112,7 @@ def test_overlap_exception_does_not_apply_to_workers_or_to_two_starting_machines
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_tolerated_control_plane_overlap_does_not_hide_a_worker_budget_violation() -> None:
+def test_two_workers_down_fail_the_run_even_while_two_control_plane_machines_down_are_tolerated() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -120,19 +120,19 @@ def test_tolerated_control_plane_overlap_does_not_hide_a_worker_budget_violation
     assert "control-plane:" not in verdict.sentence
 
 
-def test_overlap_of_a_starting_and_a_deleting_machine_does_not_trigger_the_missing_replica_rule() -> None:
+def test_starting_and_deleting_machine_at_the_same_time_do_not_count_as_missing_replicas() -> None:
     looks = [overlap(at=after(second)) for second in (0, 20, 40, 60)]
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_next_poll_is_scheduled_for_the_end_of_the_grace_period_for_overlapping_replacements() -> None:
+def test_run_polls_again_when_the_grace_period_for_two_overlapping_replacements_ends() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 
 @pytest.mark.parametrize(("began", "code"), [(-3_600, Exit.REFUSED), (-10_800, None)])
-def test_very_slow_new_machine_may_overlap_with_a_deletion_only_if_created_during_the_run(
+def test_deleting_the_next_machine_while_a_slow_one_starts_is_tolerated_only_if_the_run_saw_it_created(
     began: float, code: Exit | None
 ) -> None:
     """The machine takes two hours to get a Node, each stage within the timeout.

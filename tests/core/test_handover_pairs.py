@@ -46,7 +46,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ],
     ids=["second-commit", "larger-commit", "revert", "both"],
 )
-def test_commit_or_revert_does_not_affect_an_already_tolerated_overlap_of_two_replacements(
+def test_commit_or_revert_does_not_change_the_grace_period_for_a_starting_and_a_deleting_machine(
     starting: dict[str, object], third: Machine, restart: bool
 ) -> None:
     run = Step().see(pair(1))
@@ -60,7 +60,7 @@ def test_commit_or_revert_does_not_affect_an_already_tolerated_overlap_of_two_re
 
 
 @pytest.mark.parametrize("restarts", [(5,), (5, 50), (5, 50, 110), (119,)], ids=str)
-def test_pod_restarts_do_not_extend_the_grace_period_for_overlapping_replacements(restarts: tuple[int, ...]) -> None:
+def test_pod_restarts_do_not_extend_how_long_two_control_plane_machines_may_be_down(restarts: tuple[int, ...]) -> None:
     run = Step().see(pair(1))
     for second in restarts:
         run.restart(second).see(pair(second, **COMMITTED))
@@ -68,19 +68,19 @@ def test_pod_restarts_do_not_extend_the_grace_period_for_overlapping_replacement
     assert run.see(pair(121, **COMMITTED)).last.exit is Exit.REFUSED
 
 
-def test_pod_restart_after_an_hour_does_not_extend_the_grace_period_for_overlapping_replacements() -> None:
+def test_pod_restart_after_an_hour_does_not_extend_how_long_two_control_plane_machines_may_be_down() -> None:
     run = Step().see(pair(1)).restart(3_600, renewed=5).see(pair(3_600))
     assert run.last.exit is Exit.REFUSED
 
 
-def test_replacement_overlap_first_seen_after_a_commit_is_tolerated_if_starting_machine_is_newest() -> None:
+def test_newest_machine_may_briefly_start_while_another_is_deleted_even_if_a_commit_has_outdated_it() -> None:
     run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("age", [after(-599), NOON, after(-1)])
-def test_replacement_overlap_first_seen_after_a_commit_fails_the_run_if_another_machine_is_newer(age: object) -> None:
+def test_overlap_of_a_deleting_and_an_outdated_starting_machine_fails_the_run_if_a_third_is_newer(age: object) -> None:
     younger = machine("cp-3", created_at=age)
     run = Step().see(pair(1, generation=2, third=younger, **COMMITTED))
     assert run.last.exit is Exit.REFUSED
@@ -88,7 +88,7 @@ def test_replacement_overlap_first_seen_after_a_commit_fails_the_run_if_another_
 
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
 @pytest.mark.parametrize("starting", [{}, COMMITTED], ids=["up-to-date", "after-a-commit"])
-def test_previously_ready_machine_is_not_tolerated_as_starting_while_another_is_deleting(
+def test_run_fails_if_a_machine_that_was_ready_before_is_down_while_another_is_deleting(
     starting: dict[str, object], restart: bool
 ) -> None:
     run = Step().see(make_poll(-60, old("cp-2"), machine("cp-4", created_at=after(-600)), old("cp-3")))
@@ -104,7 +104,7 @@ def test_new_machine_that_becomes_ready_then_fails_during_another_deletion_viola
 
 
 @pytest.mark.parametrize(("age", "excused"), [(2_699, True), (2_700, False)])
-def test_starting_machine_must_be_younger_than_the_timeout_when_its_overlap_is_first_seen(
+def test_machine_starting_for_longer_than_the_timeout_may_not_begin_to_overlap_with_a_deletion(
     age: int, excused: bool
 ) -> None:
     """A machine starting for longer than controlPlaneTimeout (45m) counts as stuck, but an overlap that is already
@@ -118,7 +118,7 @@ def test_starting_machine_must_be_younger_than_the_timeout_when_its_overlap_is_f
         assert run.see(pair(120, **born)).last.exit is Exit.REFUSED
 
 
-def test_second_starting_machine_during_the_same_deletion_does_not_restart_the_grace_period() -> None:
+def test_grace_period_for_a_deleting_machine_does_not_restart_when_a_second_new_machine_starts() -> None:
     """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
     just begun.
     """
@@ -135,7 +135,7 @@ def test_second_starting_machine_during_the_same_deletion_does_not_restart_the_g
 
 
 @pytest.mark.parametrize("change", [{"uid": "uid-another"}, {"name": "cp-9", "uid": "uid-cp-9"}], ids=str)
-def test_tolerated_replacement_overlap_does_not_carry_over_to_a_different_not_ready_machine(
+def test_budget_exemption_for_a_starting_machine_does_not_pass_to_another_not_ready_machine(
     change: dict[str, object],
 ) -> None:
     """The not-Ready machine is neither up to date nor the newest, so it could be tolerated only if mistaken for the
@@ -146,7 +146,7 @@ def test_tolerated_replacement_overlap_does_not_carry_over_to_a_different_not_re
     assert run.last.exit is Exit.REFUSED
 
 
-def test_next_overlap_of_a_starting_and_a_deleting_machine_gets_its_own_grace_period() -> None:
+def test_grace_period_starts_again_for_each_new_pair_of_a_starting_and_a_deleting_machine() -> None:
     run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
     run.see(make_poll(701, *second), make_poll(819, *second))
@@ -164,7 +164,7 @@ def test_third_unavailable_machine_fails_the_run_during_a_tolerated_replacement_
     assert run.last.exit is Exit.REFUSED
 
 
-def test_replacement_overlap_first_seen_after_its_grace_period_violates_the_budget() -> None:
+def test_run_fails_at_its_first_poll_if_a_deletion_has_overlapped_a_machine_start_for_too_long() -> None:
     assert Step().see(pair(120)).last.exit is Exit.REFUSED
     assert Step().see(pair(3_600, **COMMITTED)).last.exit is Exit.REFUSED
 
@@ -190,7 +190,7 @@ def out_of_sight(seen: Snapshot) -> Snapshot:
     return replace(seen, cluster=NO_PROBE)
 
 
-def test_machine_from_a_tolerated_overlap_stays_tolerated_while_the_workload_api_is_unreachable() -> None:
+def test_new_machine_that_was_allowed_to_overlap_a_deletion_does_not_fail_the_run_during_an_outage() -> None:
     """cp-5 was created because cp-4 became Ready, but cp-4's status shows this only once the workload API is reachable
     again.
     """

@@ -54,13 +54,13 @@ def wants(hosts: str, name: str = "rival", machine: str = "") -> Claim:
     return Claim(name, frozenset(hosts.split()), machine)
 
 
-def test_host_of_every_outdated_machine_in_the_pool_is_checked_for_power_and_template_match() -> None:
+def test_precondition_fails_if_an_outdated_machines_host_has_a_power_fault_or_does_not_fit_the_template() -> None:
     assert unmet() == []
     assert unmet(dead="w-3 cp-1", misfit="w-2") == ["failed host-match/w-2", "failed host-power/w-3"]
     assert unmet(machines=(*OLD[:2], machine("w-3")), dead="w-3") == []
 
 
-def test_host_of_a_machine_in_an_old_machine_set_is_checked_before_it_is_marked_outdated() -> None:
+def test_dead_host_is_reported_for_a_machine_in_an_old_machine_set_that_is_not_yet_marked_outdated() -> None:
     workers = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True),))
     machines = (*OLD[:2], machine("w-3", machine_set="uid-old"))
     assert unmet(machines=machines, workers=workers, dead="w-3") == ["failed host-power/w-3"]
@@ -72,7 +72,7 @@ def test_failed_host_check_names_the_host_the_machine_the_cause_and_the_fix() ->
     assert [word for word in ("Server w-3", BROKEN.cause, BROKEN.fix) if word not in found.text] == []
 
 
-def test_each_host_that_cannot_be_reused_needs_its_own_spare_host() -> None:
+def test_each_machine_whose_host_cannot_be_reused_needs_its_own_spare_host() -> None:
     assert unmet(misfit="w-1 w-2", free="a") == ["failed host-match/w-1", "failed host-match/w-2"]
     assert unmet(misfit="w-1 w-2", free="a b") == []
     assert unmet(misfit="w-1", dead="w-1", free="a") == []
@@ -87,7 +87,7 @@ def test_host_check_is_unknown_if_the_only_spare_host_is_still_being_cleaned() -
     assert unmet(dead="w-1", releasing="a") == ["unknown host-power/w-1"]
 
 
-def test_power_fault_that_would_block_the_machines_deletion_fails_the_check_despite_a_spare_host() -> None:
+def test_spare_host_does_not_make_up_for_a_power_fault_that_would_block_a_machine_deletion() -> None:
     assert unmet(dead="w-1", free="a", problem=replace(BROKEN, blocks_deletion=True)) == ["failed host-power/w-1"]
 
 
@@ -98,7 +98,7 @@ def test_one_spare_host_is_not_counted_for_two_pools() -> None:
     assert unmet(dead="w-1 cp-1", free="a b", misfit="a") == ["failed host-power/w-1"], "the control plane may take b"
 
 
-def test_host_whose_failure_is_waived_needs_no_spare_but_is_still_reported() -> None:
+def test_waived_host_fault_is_still_reported_but_does_not_require_a_spare_host() -> None:
     assert unmet(dead="w-1 w-2", free="a", waivers=("host-power/w-1",)) == ["failed host-power/w-1"]
 
 
@@ -107,12 +107,12 @@ def test_scaling_a_pool_changes_the_number_of_spare_hosts_that_it_needs() -> Non
     assert unmet(dead="w-1", workers=replace(WORKERS, replicas=4), free="a") == ["failed host-power/w-1"]
 
 
-def test_host_check_fails_if_another_pending_machine_could_take_a_host_that_the_rollout_frees() -> None:
+def test_precondition_fails_if_another_pending_machine_could_take_the_host_that_a_replacement_needs() -> None:
     assert unmet(waiting=(wants("w-2 cp-1"),)) == ["failed host-contention/w-2"]
     assert unmet(waiting=(wants("cp-1"),)) == []
 
 
-def test_no_host_contention_if_a_free_host_fits_the_replacement_or_the_competing_machine() -> None:
+def test_two_machines_do_not_compete_for_a_host_if_either_can_use_another_free_host() -> None:
     assert unmet(waiting=(wants("w-1 w-2"),), free="a") == []
     assert unmet(waiting=(wants("w-1 a"),), free="a", misfit="a") == []
     two = wants("w-1 w-2"), wants("w-1 w-2", "second")
@@ -128,7 +128,7 @@ def test_missing_replica_of_another_pool_counts_as_competing_for_hosts() -> None
     assert unmet(cp=OLD_CP[1:], releasing="cp-1") == []
 
 
-def test_machine_without_a_host_in_a_pool_that_is_not_rolling_out_counts_as_competing_for_hosts() -> None:
+def test_precondition_fails_if_a_machine_of_another_pool_is_waiting_for_the_same_host() -> None:
     cp = (*OLD_CP, starting("x-1", has_host=False, pool="other"))
     assert unmet(cp=cp, waiting=(wants("w-1", machine="x-1"),)) == ["failed host-contention/w-1"]
 
@@ -142,13 +142,15 @@ def test_machine_without_a_host_in_a_pool_that_is_not_rolling_out_counts_as_comp
     ],
     ids=["draining", "no successor yet", "successor waits"],
 )
-def test_pools_own_replacement_in_progress_does_not_fail_the_host_check(world: dict[str, object]) -> None:
+def test_host_precondition_passes_while_the_pool_is_in_the_middle_of_replacing_a_machine(
+    world: dict[str, object],
+) -> None:
     assert unmet(**world) == []
     assert unmet(**world, dead="w-3", free="a") == []
     assert unmet(**world, dead="w-3") == ["failed host-power/w-3"]
 
 
-def test_host_check_after_a_revert_ignores_the_outdated_replacement_that_never_got_a_host() -> None:
+def test_machine_from_a_reverted_commit_that_never_got_a_host_does_not_fail_the_host_precondition() -> None:
     stuck = replace(NEWCOMER, outdated=("template",))
     assert unmet(machines=(stuck, *OLD[1:]), free="w-1", waiting=(wants("", machine="w-4"),)) == []
 

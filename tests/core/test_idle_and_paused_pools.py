@@ -131,7 +131,7 @@ def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
-def test_scaling_a_pool_does_not_lift_the_refusal_after_a_failed_run_but_a_new_template_does(
+def test_failed_run_still_blocks_the_next_run_after_scaling_but_not_after_a_template_change(
     machine_of_it: Machine, refused: bool
 ) -> None:
     failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())

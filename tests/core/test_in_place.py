@@ -76,7 +76,7 @@ def test_machine_updating_in_place_while_another_is_deleting_violates_the_budget
     assert "G2" in rules(Step().see(snapshot(deleting("cp-2"), young, old("cp-3"))).last)
 
 
-def test_watch_mode_tolerates_the_next_in_place_update_starting_before_the_last_has_settled() -> None:
+def test_watch_mode_does_not_fail_if_an_in_place_update_starts_right_after_the_previous_one() -> None:
     polls = (workers(now, updated("w-1", 0), updating("w-2"), old("w-3")) for now in range(0, 90, 10))
     assert {verdict.exit for verdict in step().see(*polls).verdicts} == {None}
 
@@ -142,7 +142,7 @@ def test_settle_time_after_an_in_place_update_does_not_count_towards_the_timeout
     assert watch(polls, parameters(scope="workers", workersTimeout="60s"), WORKERS)[-1].exit is Exit.DONE
 
 
-def test_only_updates_of_this_run_that_became_ready_again_are_counted() -> None:
+def test_machine_counts_as_updated_only_if_updated_during_this_run_and_ready_again() -> None:
     lost = down("w-3", update_changed_at=after(5))
     run = step().see(workers(0, old("w-1")), workers(9, updated("w-1", 5), updated("w-2", -HOUR), lost))
     assert run.memory is not None
@@ -194,7 +194,7 @@ def announced(min_ready: int = 0, moves: bool = True) -> Snapshot:
         (snapshot(updating("cp-1"), old("cp-2"), old("cp-3")), False, True),
     ],
 )
-def test_preflight_warns_of_in_place_updates_without_a_gate_or_min_ready_seconds(
+def test_preflight_warns_of_in_place_updates_unless_enforce_mode_or_min_ready_seconds_is_set(
     seen: Snapshot, enforce: bool, warns: bool
 ) -> None:
     result = start(seen, enforce=enforce)

@@ -56,7 +56,7 @@ def last_third(scope: Scope) -> dict[str, tuple[int, tuple[Machine, ...]]]:
 
 
 @pytest.mark.parametrize(("scope", "case"), [(scope, case) for scope in SCOPES for case in last_third(scope)])
-def test_preflight_supervises_the_last_replacement_of_a_rollout(scope: Scope, case: str) -> None:
+def test_preflight_lets_the_run_start_when_only_the_last_replacement_is_unfinished(scope: Scope, case: str) -> None:
     limit, machines = last_third(scope)[case]
     ending = ask(snapshot(*machines), maxConcurrentUnavailable=str(limit))
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE), ending.sentence
@@ -118,7 +118,7 @@ def test_success_is_reported_only_after_relisting_every_resource_kind() -> None:
     assert last([*looks, snapshot(at=after(60))], parameters(), CP).exit is Exit.DONE
 
 
-def test_change_found_only_by_the_final_relist_prevents_success() -> None:
+def test_step_does_not_succeed_if_the_final_full_poll_finds_an_outdated_machine() -> None:
     looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40)]
     outdated = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"), at=after(50))
     assert last([*looks, outdated], parameters(), CP).exit is None
@@ -287,7 +287,7 @@ def test_one_machine_with_an_unmet_condition_is_within_the_budget_and_not_done(s
     assert "StorageSettled" in verdict.sentence
 
 
-def test_surplus_machines_trigger_a_relist_before_the_run_fails() -> None:
+def test_run_lists_all_objects_again_before_it_fails_because_a_pool_has_too_many_machines() -> None:
     """The MachineDeployment watch may be stale, so the desired replicas may have increased."""
     new = [starting(f"w-{number}", after(9)) for number in (4, 5)]
     seen = snapshot(*(machine(f"w-{n}") for n in (1, 2, 3)), *new, at=after(10))
@@ -296,7 +296,7 @@ def test_surplus_machines_trigger_a_relist_before_the_run_fails() -> None:
     assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 
-def test_workers_step_with_scope_all_also_waits_for_an_outdated_control_plane() -> None:
+def test_workers_step_waits_for_an_outdated_control_plane_only_if_the_run_covers_the_whole_cluster() -> None:
     done = [snapshot(at=after(second)) for second in (0, 20, 40)]
     assert last(done, parameters(), WORKERS).exit is Exit.DONE
     rolling = (old("cp-1"), machine("cp-2"), machine("cp-3"))

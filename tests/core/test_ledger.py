@@ -49,7 +49,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_spec_is_unchanged(
+def test_remediation_action_stops_counting_against_the_limit_only_after_24_hours_and_a_pool_change(
     hours: float, generation: int, counts: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
@@ -69,7 +69,7 @@ def test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_sp
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_remediation_record_is_pruned_only_once_resolved_a_day_old_and_no_longer_relevant(
+def test_remediation_record_is_dropped_only_after_a_day_once_its_machine_is_gone_and_no_budget_counts_it(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=state),))

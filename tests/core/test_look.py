@@ -14,7 +14,7 @@ def make_poll(**told: str) -> Poll:
     return Poll(snapshot(), RunState(started_at=NOON), parameters(**told))
 
 
-def test_each_scope_has_a_timeout_of_its_own() -> None:
+def test_control_plane_and_workers_have_separate_progress_timeouts() -> None:
     asked = make_poll(controlPlaneTimeout="45m", workersTimeout="60m")
     assert asked.progress_timeout(CP) == timedelta(minutes=45)
     assert asked.progress_timeout(WORKERS) == timedelta(minutes=60)

@@ -67,7 +67,7 @@ def test_run_state_keeps_the_first_detected_restore_from_backup_across_later_pol
     assert taught([at(0, restored="went back"), at(10, restored="once more")]).restored == "went back"
 
 
-def test_in_place_update_is_recorded_for_its_scope() -> None:
+def test_run_state_records_whether_the_control_plane_or_the_workers_had_an_in_place_update() -> None:
     assert taught([at(0, machine("w-1", updating="kubelet")), at(10)]).updated == {WORKERS}
     assert taught([at(0, machine("cp-1", updating="kubelet")), at(10, machine("w-1", updating="x"))]).updated == {
         CP,
@@ -108,7 +108,7 @@ def test_period_of_stable_connectivity_restarts_after_a_poll_gap_an_outage_or_a_
     assert taught(looks).steady == steady
 
 
-def test_cluster_and_pool_identities_are_pinned_at_the_first_poll() -> None:
+def test_run_records_the_cluster_uid_and_its_pools_at_the_first_poll_and_keeps_them() -> None:
     other = at(10, cluster=replace(CLUSTER, uid="another"))
     memory = taught([at(0), other])
     assert memory.cluster_uid == "uid-homelab"

@@ -9,6 +9,6 @@ def test_object_reference_is_formatted_as_kind_and_name_or_as_absent_if_empty() 
     assert str(Reference("", "", "")) == "absent"
 
 
-def test_list_shows_the_first_three_items_and_counts_the_rest() -> None:
+def test_long_list_in_a_message_is_shortened_to_three_items_and_a_count_of_the_rest() -> None:
     assert few("abc") == "a, b, c"
     assert few("abcde") == "a, b, c and 2 more"

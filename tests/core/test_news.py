@@ -82,7 +82,7 @@ def test_second_stall_after_some_progress_gets_a_new_notification_id() -> None:
     assert one.id != two.id
 
 
-def test_remediation_action_is_notified_once_after_sending_and_only_by_its_own_run() -> None:
+def test_reboot_causes_one_notification_and_only_from_the_run_that_has_performed_it() -> None:
     poll = at(NOON)
     assert told(poll, [replace(REBOOT, state=State.INTENDED), replace(REBOOT, run="another")]) == []
     (message,) = told(poll, [REBOOT])
@@ -117,5 +117,5 @@ def test_stall_notification_includes_the_findings_that_block_remediation() -> No
     assert message.text.endswith("waiting. held [R-hold] a stranger [G6]")
 
 
-def test_final_notification_id_ignores_the_tail_of_a_long_status_message() -> None:
+def test_final_notifications_have_the_same_id_if_only_the_end_of_a_long_message_differs() -> None:
     assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

@@ -60,7 +60,7 @@ def on_the_way(rank: Rank) -> RunState:
     ],
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
-def test_outage_exempts_only_previously_healthy_machines_with_stale_status_from_the_budget(
+def test_outage_exempts_a_machine_from_the_budget_only_if_it_was_healthy_and_its_status_is_now_stale(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(seen, memory) is explained
@@ -71,7 +71,7 @@ def test_outage_exempts_only_previously_healthy_machines_with_stale_status_from_
     [(UID, -60, True), (UID, -59, False), (UID, None, False), ("uid-w-2", -60, False)],
     ids=["as old as the last good look", "newer", "never", "another machine's"],
 )
-def test_starting_machine_tolerated_before_an_outage_stays_exempt_until_its_ready_condition_changes(
+def test_machine_starting_before_an_outage_stays_exempt_from_budget_until_its_ready_condition_changes(
     starting: str, reported: float | None, explained: bool
 ) -> None:
     memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
@@ -90,7 +90,7 @@ def test_starting_machine_tolerated_before_an_outage_stays_exempt_until_its_read
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
-def test_restarted_pod_decides_budget_exemptions_from_the_last_poll_before_the_outage(
+def test_restarted_pod_uses_the_last_poll_before_an_outage_to_exempt_machines_from_the_budget(
     created: datetime, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
@@ -131,11 +131,13 @@ def test_machine_that_was_starting_is_exempt_from_the_budget_while_connectivity_
     ],
     ids=["Ready", "not Ready", "stale and was Ready", "stale and was not", "unread", "unread and stale"],
 )
-def test_only_a_stale_machine_keeps_its_last_known_readiness(seen: Machine, was_ready: bool, ready: bool) -> None:
+def test_last_known_readiness_is_used_only_if_the_machines_status_is_stale(
+    seen: Machine, was_ready: bool, ready: bool
+) -> None:
     assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
-def test_stale_machine_with_an_unmet_required_condition_is_exempt_from_the_budget_in_an_outage() -> None:
+def test_outage_exempts_a_machine_from_the_budget_even_if_it_last_reported_an_unmet_condition() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert explained_by_outage(stale("w-1", **unmet), WELL)
@@ -152,7 +154,7 @@ def test_stale_machine_with_an_unmet_required_condition_is_exempt_from_the_budge
     ],
     ids=["well", "ill", "just out of sight", "out of sight with all others", "out of sight alone"],
 )
-def test_stale_machine_counts_as_down_only_after_a_minute_without_an_outage(
+def test_machine_with_stale_status_counts_as_down_after_a_minute_unless_the_cluster_is_unreachable(
     seen: Machine, memory: RunState, is_down: bool
 ) -> None:
     assert counts_as_down(seen, Poll(snapshot(seen), memory, parameters())) is is_down

@@ -29,7 +29,7 @@ def next_pod(first: Machine = BOOTING) -> Step:
 @pytest.mark.parametrize("lease", [True, False], ids=["resumed", "first pod"])
 @pytest.mark.parametrize("report", [{}, DARK], ids=["frozen", "stale"])
 @pytest.mark.parametrize("case", MOVED_ON)
-def test_replacement_overlap_that_began_during_a_pod_restart_is_tolerated_until_outage_timeout(
+def test_new_pod_tolerates_a_starting_and_a_deleting_machine_until_the_outage_times_out(
     case: str, report: dict[str, object], lease: bool
 ) -> None:
     machines = (replace(JOINED, **report), *MOVED_ON[case], old("cp-3"))
@@ -40,7 +40,7 @@ def test_replacement_overlap_that_began_during_a_pod_restart_is_tolerated_until_
 
 
 @pytest.mark.parametrize(("ready", "code"), [(Ready.TRUE, None), (Ready.FALSE, Exit.REFUSED)])
-def test_machine_exempted_during_an_outage_counts_against_the_budget_once_connectivity_returns(
+def test_not_ready_machine_is_tolerated_during_an_outage_but_counts_against_the_budget_after_it(
     ready: Ready, code: Exit | None
 ) -> None:
     step = next_pod().see(dark(150, JOINED, NEXT, old("cp-3")))
@@ -59,7 +59,7 @@ def test_machine_exempted_during_an_outage_counts_against_the_budget_once_connec
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
-def test_outage_does_not_hide_budget_violations_that_an_ordinary_replacement_cannot_explain(
+def test_machines_down_beyond_a_normal_replacement_violate_the_budget_even_during_an_outage(
     before: Machine, now: tuple[Machine, ...]
 ) -> None:
     assert rules(next_pod(before).see(dark(150, *now)).last) == {"G2"}

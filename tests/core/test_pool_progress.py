@@ -101,7 +101,7 @@ def test_pool_is_outdated_if_it_has_old_or_updating_machines_or_an_unknown_state
     assert is_outdated(snapshot(one, machine("w-2"), pools=(workers,)), workers) is outdated
 
 
-def test_time_of_the_newest_machine_change_is_the_latest_creation_or_ready_transition() -> None:
+def test_newest_transition_returns_when_a_machine_was_last_created_or_changed_its_ready_condition() -> None:
     looked = snapshot(machine("w-1", ready_since=after(-9)), machine("w-2", created_at=after(-8), ready_since=None))
     assert newest_transition(looked, (WORKERS,)) == after(-8)
     assert newest_transition(looked, (CP,)) == LONG_AGO

@@ -66,7 +66,7 @@ def test_pool_whose_up_to_date_state_is_unknown_is_treated_as_rolling_and_the_re
     assert says(ask(snapshot(pools=with_workers(unknown=("not granted",)))).sentence, "0 of 3", "not granted")
 
 
-def test_storage_warning_is_shown_unless_a_readiness_gate_or_condition_is_set() -> None:
+def test_preflight_warns_that_workers_do_not_wait_for_storage_unless_a_readiness_condition_is_set() -> None:
     assert says(ask(snapshot(*OLD_WORKERS)).sentence, "homelab-workers", "docs/storage.md")
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS), requiredConditions="StorageSettled").sentence
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS, pools=with_workers(gated=True))).sentence
@@ -79,12 +79,12 @@ def test_absence_of_machine_deployments_is_mentioned_for_scope_all_but_not_scope
     assert "no MachineDeployments" not in ask(seen, scope="control-plane").sentence
 
 
-def test_scope_workers_is_reported_as_converged_even_if_no_control_plane_is_found() -> None:
+def test_workers_only_run_reports_converged_even_if_no_control_plane_is_found() -> None:
     assert ask(snapshot(pools=(pool(WORKERS),)), scope="workers").decision is Decision.CONVERGED
 
 
 @pytest.mark.parametrize(("age", "decision"), [(29, Decision.ROLL), (30, Decision.CONVERGED)])
-def test_preflight_reports_a_rollout_if_a_machine_became_ready_in_the_last_thirty_seconds(
+def test_preflight_treats_a_rollout_as_unfinished_if_a_machine_became_ready_under_30_seconds_ago(
     age: int, decision: Decision
 ) -> None:
     fresh = machine("cp-1", ready_since=after(-age))
@@ -97,7 +97,7 @@ def test_newer_run_supersedes_this_one_before_any_configuration_refusal() -> Non
     assert "capi-homelab-cp-1-g7" in ending.sentence
 
 
-def test_a_control_plane_that_is_not_initialised_is_bootstrapping() -> None:
+def test_preflight_exits_0_with_decision_bootstrapping_if_the_control_plane_is_not_initialised() -> None:
     ending = ask(snapshot(*OLD_CP, cluster=replace(CLUSTER, control_plane_initialized=False)))
     assert (ending.decision, ending.exit) == (Decision.BOOTSTRAPPING, Exit.DONE)
 
@@ -145,7 +145,9 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_up_to_date_pool_with_surplus_or_two_down_machines_is_reported_as_scaling_or_unhealthy(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_preflight_sees_no_rollout_in_an_up_to_date_pool_with_an_extra_machine_or_two_machines_down(
+    machines: tuple,
+) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
 
 
@@ -194,7 +196,7 @@ REFUSALS: dict[str, tuple[Snapshot, dict[str, object], str]] = {
 
 
 @pytest.mark.parametrize("case", REFUSALS)
-def test_each_refusal_names_its_rule_and_the_submit_command(case: str) -> None:
+def test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command(case: str) -> None:
     seen, changes, rule = REFUSALS[case]
     ending = ask(seen, **changes)
     assert (ending.decision, ending.exit) == (Decision.REFUSED, Exit.REFUSED)
@@ -253,7 +255,7 @@ def test_all_refusal_reasons_are_reported_together() -> None:
     assert "[hold]" in sentence
 
 
-def test_last_replacement_of_a_rollout_is_supervised_until_stable() -> None:
+def test_run_is_not_refused_if_nothing_is_outdated_but_the_last_new_machine_is_still_starting() -> None:
     """No machine is outdated and the last replacement is booting, so neither preflight nor a rollout step may refuse
     the run.
     """
@@ -262,7 +264,7 @@ def test_last_replacement_of_a_rollout_is_supervised_until_stable() -> None:
     assert step_may_begin(Poll(seen, RunState(started_at=seen.taken_at), parameters()), LeaseState()) is None
 
 
-def test_step_refuses_the_same_configurations_as_preflight() -> None:
+def test_rollout_step_repeats_the_preflight_checks_and_refuses_a_paused_cluster() -> None:
     ending = step_may_begin(
         Poll(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), RunState(started_at=NOON), parameters()),
         LeaseState(),
@@ -310,7 +312,7 @@ def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget()
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_preflight_reports_a_rollout_if_control_plane_and_workers_are_both_on_their_last_machine() -> None:
+def test_preflight_continues_the_rollout_if_both_pools_are_replacing_their_last_machine() -> None:
     """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
     resubmitted.
     """

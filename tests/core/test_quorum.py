@@ -65,7 +65,9 @@ take seconds.
 @pytest.mark.thorough
 @pytest.mark.parametrize("deleted", [False, True], ids=["reboot", "delete"])
 @pytest.mark.parametrize("size", range(1, 8))
-def test_quorum_rules_match_the_vote_counting_oracle_for_one_to_seven_machines(size: int, deleted: bool) -> None:
+def test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines(
+    size: int, deleted: bool
+) -> None:
     """Covers every etcd state of every machine.
 
     The machine to remediate is always the first, since its position is irrelevant.

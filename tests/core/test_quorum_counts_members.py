@@ -72,7 +72,7 @@ def test_learner_or_unstarted_peer_forbids_remediation(odd: Member, target: str)
 @pytest.mark.parametrize(
     "odd", [own(0, learner=True), own(0, started=False)], ids=["learner", "unstarted"]
 )  # fmt: skip
-def test_machine_whose_etcd_member_is_a_learner_or_unstarted_is_not_remediated(odd: Member, size: int) -> None:
+def test_machine_is_not_remediated_if_its_etcd_member_is_a_learner_or_has_not_started(odd: Member, size: int) -> None:
     assert "Q-learner" in rules(Told(machines(size), (odd, *healthy(size, without=[0])), DARK))
 
 
@@ -114,7 +114,7 @@ def test_etcd_member_is_matched_to_its_machine_by_node_name_hostname_address_or_
 
 
 @pytest.mark.parametrize("number", [0, 1], ids=["target", "neighbour"])
-def test_machine_without_any_host_name_forbids_remediation(number: int) -> None:
+def test_remediation_is_forbidden_if_a_control_plane_machine_has_no_host_name(number: int) -> None:
     cps = machines(3)
     cps[number] = named(cps[number])
     assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK))
@@ -146,7 +146,7 @@ def test_member_at_another_machines_address_forbids_remediation(number: int) -> 
         assert "Q-unmatched" in rules(Told(machines(3), members, DARK)), at
 
 
-def test_two_members_with_swapped_addresses_forbid_remediation() -> None:
+def test_remediation_is_forbidden_if_two_etcd_members_have_each_others_addresses() -> None:
     assert "Q-unmatched" in rules(Told(machines(3), (own(0), own(1, at=url(2)), own(2, at=url(1))), DARK))
 
 

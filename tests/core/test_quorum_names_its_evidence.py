@@ -59,7 +59,7 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize(("told", "rule", "words"), CASES.values(), ids=CASES)
-def test_quorum_refusal_names_the_rule_the_machine_and_the_evidence(
+def test_refusal_to_remediate_for_etcd_quorum_names_the_rule_the_machine_and_the_observed_state(
     told: Told, rule: str, words: tuple[str, ...]
 ) -> None:
     found = why_not_lose(told.cps[0], told.cps[1:], told.views())

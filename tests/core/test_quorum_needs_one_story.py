@@ -40,7 +40,9 @@ def test_one_peer_with_a_different_member_list_forbids_remediation(number: int) 
     ],
     ids=str,
 )
-def test_peer_that_is_not_a_healthy_voter_forbids_remediation(number: int, view: dict[str, object]) -> None:
+def test_remediation_is_forbidden_if_another_etcd_member_is_not_a_healthy_voter(
+    number: int, view: dict[str, object]
+) -> None:
     """Member 101 is the leader; one peer reports another leader or none, or is unhealthy."""
     assert rules(Told(machines(3), healthy(3), DARK, {number: view}))
 

@@ -34,11 +34,11 @@ def said(*looks: Snapshot, **told: object) -> list[str]:
     return [str(finding) for finding in remarks(Poll(looks[-1], memory, wanted))]
 
 
-def test_healthy_or_ordinarily_changing_cluster_produces_no_remarks() -> None:
+def test_healthy_cluster_or_normal_rollout_produces_no_informational_findings() -> None:
     assert said(snapshot()) == said(snapshot(old("w-1"), down("w-2"), deleting("w-3"))) == []
 
 
-def test_note_on_a_tolerated_replacement_overlap_g3_names_both_machines_and_the_deadline() -> None:
+def test_note_about_one_machine_starting_while_another_is_deleted_names_both_and_the_deadline() -> None:
     pair = (deleting("cp-2", since=NOON), old("cp-3"))
     new = down("cp-4", created_at=NOON)
     (line,) = said(snapshot(*pair, new, at=after(30)))
@@ -47,7 +47,7 @@ def test_note_on_a_tolerated_replacement_overlap_g3_names_both_machines_and_the_
     assert "cp-4 was up to date" in said(snapshot(*pair, behind, at=after(30)))[0]
 
 
-def test_g4_api_outage_remark_gives_the_cause_start_and_deadline() -> None:
+def test_message_about_a_workload_api_outage_gives_its_cause_start_time_and_deadline() -> None:
     seen, away, deadline = make_poll(0), make_poll(30, NAMES), ("[G4]", "since 12:00:30", "until 12:10:30")
     assert says(said(seen, away)[-1], "unreachable", "ConnectionDown", *deadline)
     assert says(said(seen, make_poll(30, NAMES, probe=False))[-1], "connection refused", *deadline)
@@ -57,7 +57,7 @@ def test_g4_api_outage_remark_gives_the_cause_start_and_deadline() -> None:
     assert says(workers, "[G4]", "w-1, w-2, w-3")
 
 
-def test_g4_remark_names_machines_with_conditions_of_an_older_cluster_api() -> None:
+def test_run_reports_which_machines_have_conditions_from_an_older_cluster_api_under_rule_g4() -> None:
     seen = make_poll(30, w_1={"unread": True}, w_2={"unread": True})
     assert says(said(make_poll(0), seen)[-1], "[G4]", "w-1, w-2", "older Cluster API")
 
@@ -70,7 +70,7 @@ def test_clock_jump_is_reported_until_the_clock_is_stable_again() -> None:
     assert said(snapshot(), jumped, *calm) == []
 
 
-def test_g6_remarks_report_orphaned_and_surplus_machines() -> None:
+def test_orphaned_and_surplus_machines_are_reported_as_informational_findings_under_rule_g6() -> None:
     stranger = machine("w-9", pool="", foreign="has no owner")
     four = [machine(f"w-{n}") for n in (1, 2, 3, 4)]
     foreign, surplus = said(snapshot(*four, stranger))
@@ -80,7 +80,7 @@ def test_g6_remarks_report_orphaned_and_surplus_machines() -> None:
     assert said(snapshot(*four[:3], deleting("w-0"))) == [], "it is on its way out"
 
 
-def test_pauses_notes_and_new_generations_are_reported_as_remarks() -> None:
+def test_pauses_snapshot_notes_and_spec_changes_are_reported_as_informational_findings() -> None:
     paused = pool(WORKERS, generation=2, paused=("MachineSet x",))
     notes = replace(snapshot(pools=(pool(CP), paused)), notes=("read at v1beta1",), taken_at=after(9))
     pause, note, commit = said(snapshot(), notes)

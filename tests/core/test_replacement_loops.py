@@ -59,14 +59,14 @@ def test_endless_replacement_of_one_replica_times_out(life: str, restarts: bool)
     assert "were lost" in step.last.sentence
 
 
-def test_replacement_after_a_manual_delete_gets_a_fresh_timeout() -> None:
+def test_progress_timeout_restarts_when_a_new_machine_is_deleted_by_hand_and_recreated() -> None:
     states = {0: starting("w-4"), 3000: deleting("w-4"), 3200: starting("w-5"), 6500: starting("w-5", node="n")}
     polls = [snapshot(state, old("w-2"), old("w-3"), at=after(second)) for second, state in states.items()]
     assert times_out_at([*polls, replace(polls[-1], taken_at=after(6500 + HOUR - 1))]) is None
 
 
 @pytest.mark.parametrize("event", ["Ready", "commit", "new MachineSet", "remediation", None])
-def test_ready_machine_commit_new_machine_set_or_remediation_resets_the_failed_replacement_count(
+def test_count_of_failed_replacements_is_reset_by_a_ready_machine_a_new_rollout_or_a_remediation(
     event: str | None,
 ) -> None:
     step = Step(scope=WORKERS).see(*loop(LIVES["no node"], 5))

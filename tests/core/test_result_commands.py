@@ -9,7 +9,7 @@ from guards.kube.legacy import split_commands
 FAILED = Result(Exit.REFUSED, "two machines are down [G2]", commands=("kubectl one", "kubectl two"))
 
 
-def test_stored_text_splits_back_into_message_and_commands() -> None:
+def test_result_text_stored_by_argo_can_be_split_into_status_message_and_pause_commands() -> None:
     assert split_commands(FAILED.text) == (FAILED.sentence, FAILED.commands)
 
 
@@ -18,7 +18,7 @@ def test_commands_are_not_appended_twice_to_the_status_message() -> None:
     assert (public.reason, public.text) == (FAILED.sentence, FAILED.text)
 
 
-def test_result_text_without_commands_is_the_status_message() -> None:
+def test_text_of_a_result_is_just_its_status_message_if_it_suggests_no_commands() -> None:
     assert Result(Exit.DONE, "done.").text == "done."
 
 
@@ -28,7 +28,7 @@ def test_long_message_is_truncated_so_that_the_commands_fit() -> None:
     assert split_commands(stored)[1] == FAILED.commands
 
 
-def test_splitting_off_pause_commands_keeps_surrounding_text_and_drops_truncated_ones() -> None:
+def test_pause_commands_are_extracted_from_a_message_unless_they_were_cut_off() -> None:
     said = "w-1 is down. Brake: one; two (release with another)."
     assert split_commands(said) == ("w-1 is down", ("one", "two"))
     assert split_commands(f"{said} It is stuck")[0] == "w-1 is down. It is stuck"

@@ -54,7 +54,7 @@ def test_single_stale_machine_keeps_its_last_state_for_60_seconds() -> None:
     assert [v.exit for v in verdicts] == [None, None, None, Exit.REFUSED]
 
 
-def test_stale_machine_never_seen_ready_counts_as_down_at_once() -> None:
+def test_machine_with_stale_status_counts_as_down_at_once_if_it_was_never_seen_ready() -> None:
     seen = snapshot(deleting("w-1"), stale("w-2"), old("w-3"), at=NOON)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED
 
@@ -66,7 +66,7 @@ def test_node_that_stopped_reporting_counts_as_down_at_once() -> None:
     assert verdict.exit is Exit.REFUSED
 
 
-def test_machine_seen_down_during_an_outage_still_counts_as_down_when_its_status_turns_stale() -> None:
+def test_machine_last_seen_not_ready_still_counts_as_down_after_its_status_stops_updating() -> None:
     """The run began during the outage, so there is no earlier poll with connectivity to rely on."""
     fallen = [snapshot(machine("w-1", ready=Ready.FALSE), machine("w-2"), machine("w-3"), cluster=NO_PROBE)]
     fallen.append(snapshot(stale("w-1"), deleting("w-2"), machine("w-3"), cluster=NO_PROBE, at=after(10)))

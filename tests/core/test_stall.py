@@ -45,7 +45,7 @@ def test_a_brief_failure_during_min_ready_seconds_is_no_stall() -> None:
     assert not pages(at(35, SETTLING, down("w-2", ready_since=after(34 * 60)), old("w-3")))
 
 
-def test_min_ready_seconds_delays_no_stall_alert_if_no_machine_is_waiting_for_it() -> None:
+def test_stall_alert_is_not_delayed_by_min_ready_seconds_if_the_pool_has_no_new_machine() -> None:
     assert pages(at(30, old("w-1"), old("w-2"), old("w-3")))
 
 
@@ -62,7 +62,7 @@ def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: i
 @pytest.mark.parametrize(
     ("enforce", "budget", "paged"), [("true", "cluster", False), ("true", "scope", True), ("false", "cluster", True)]
 )
-def test_worker_in_min_ready_seconds_mutes_a_control_plane_stall_only_with_enforced_cluster_budget(
+def test_stalled_control_plane_pages_unless_an_enforced_shared_budget_makes_it_wait_for_a_new_worker(
     enforce: str, budget: str, paged: bool
 ) -> None:
     machines = old("cp-1"), old("cp-2"), old("cp-3"), SETTLING, machine("w-2"), machine("w-3")

@@ -97,7 +97,7 @@ def test_control_plane_without_a_ready_machine_never_passes_preflight(
         "unchanged since the last run", "not acted on yet", "creation is blocked", "unreachable",
     ],
 )  # fmt: skip
-def test_starting_machines_count_as_scaling_only_with_evidence_of_growth(
+def test_starting_machines_count_as_a_scale_up_only_if_there_is_evidence_that_the_pool_grew(
     seen: Snapshot, before: tuple[int, int] | None, expected: str
 ) -> None:
     """`before` is the pool's generation and replicas in the previous run."""
@@ -113,12 +113,12 @@ def test_last_machines_of_parallel_rollouts_are_not_mistaken_for_a_scale_up(avai
     assert outcome(seen, last_run_saw(*pools)) == "unhealthy"
 
 
-def test_scaling_pool_does_not_excuse_another_unhealthy_pool() -> None:
+def test_preflight_reports_an_unhealthy_pool_even_if_another_pool_is_scaling() -> None:
     pools = (pool(CP, generation=2), pool(WORKERS, replicas=5, generation=2))
     assert outcome(snapshot(joined(4), joined(5), joined(6), *workers(3, 2), pools=pools)) == "unhealthy"
 
 
-def test_last_control_plane_replacement_is_treated_as_a_rollout_while_a_worker_pool_shrinks() -> None:
+def test_preflight_supervises_the_last_control_plane_replacement_even_if_workers_are_scaling_down() -> None:
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3"), *workers(4, 0))) == "roll"
 
 
@@ -137,7 +137,7 @@ def test_machines_that_are_never_created_are_awaited_until_the_timeout(second: i
         ((old("cp-3"),), "roll"),
     ],
 )
-def test_run_is_superseded_by_a_newer_one_only_while_within_the_budget(
+def test_run_yields_to_a_newer_run_only_if_the_cluster_is_within_its_unavailability_budget(
     machines: tuple[Machine, ...], expected: str
 ) -> None:
     assert outcome(snapshot(*machines, pools=(pool(CP, generation=3), pool(WORKERS))), newer="g3") == expected
@@ -152,6 +152,6 @@ def test_cluster_still_bootstrapping_after_the_timeout_is_unhealthy(age: int, ex
     assert result.decision == expected
 
 
-def test_workers_are_not_converged_under_a_broken_control_plane() -> None:
+def test_workers_run_is_refused_while_the_control_plane_is_broken_even_if_workers_are_up_to_date() -> None:
     assert outcome(snapshot(joined(4), joined(5), joined(6)), scope="workers") == "refused"
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3")), scope="workers") == "converged"

@@ -49,7 +49,7 @@ def test_run_survives_machines_recovering_from_an_outage_in_any_order(scope: tup
         assert set(step.exits) == {None}, (whole, step.last.sentence)
 
 
-def test_last_machines_may_stay_stale_for_a_minute_after_the_outage() -> None:
+def test_run_tolerates_machine_statuses_that_stay_stale_for_a_minute_after_an_api_outage() -> None:
     rest = [make_poll(s, NAMES[4:]) for s in (310, 330, 350, 359)]
     step = Step().see(
         make_poll(0), make_poll(30, NAMES), make_poll(299, NAMES), make_poll(300, NAMES[4:]), *rest, make_poll(360)
@@ -69,7 +69,7 @@ def test_machines_still_stale_a_minute_after_the_outage_count_as_down() -> None:
     assert alone.last.exit is None
 
 
-def test_machine_that_was_stale_before_the_outage_still_counts_against_the_budget_during_it() -> None:
+def test_machine_whose_status_was_unknown_before_an_api_outage_counts_against_the_budget_during_it() -> None:
     step = Step(scope=WORKERS).see(
         make_poll(0), *(make_poll(s, ("w-2",)) for s in (10, 40, 71, 100)), make_poll(110, NAMES)
     )
@@ -115,7 +115,7 @@ def test_two_deletions_violate_the_budget_during_an_outage() -> None:
 # the ten-minute outage timeout
 
 
-def test_second_outage_within_a_minute_shares_the_ten_minute_timeout() -> None:
+def test_two_outages_less_than_a_minute_apart_count_as_one_for_the_ten_minute_timeout() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -129,7 +129,7 @@ def test_second_outage_within_a_minute_shares_the_ten_minute_timeout() -> None:
     assert step.see(make_poll(630, NAMES)).last.exit is Exit.TIMED_OUT
 
 
-def test_second_outage_after_a_minute_gets_a_new_ten_minute_timeout() -> None:
+def test_ten_minute_outage_timeout_starts_anew_if_the_cluster_was_reachable_for_a_minute_in_between() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -185,7 +185,7 @@ def test_pod_restarted_just_before_an_outage_remembers_healthy_machines() -> Non
     assert set(step.exits) == {None}
 
 
-def test_outage_exempts_no_machine_after_a_pod_restart_if_run_state_was_too_large_for_the_lease() -> None:
+def test_pod_restart_during_an_outage_fails_the_run_if_its_state_was_too_large_to_save() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
@@ -205,19 +205,19 @@ def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
 
 
 @pytest.mark.parametrize("start", [0, 1000])
-def test_machine_whose_ready_status_is_stale_at_the_first_poll_counts_as_ready_for_one_minute(start: int) -> None:
+def test_machine_whose_status_lags_behind_its_spec_at_the_first_poll_counts_as_ready_for_one_minute(start: int) -> None:
     seconds = (start, start + 30, start + 60, start + 61)
     step = Step().see(*(behind(s) for s in seconds))  # type: ignore[misc]
     assert step.exits == [None, None, None, Exit.REFUSED]
 
 
-def test_machine_counts_as_ready_for_a_minute_after_its_ready_status_first_turns_stale() -> None:
+def test_machine_counts_as_ready_for_a_minute_after_its_status_starts_to_lag_behind_its_spec() -> None:
     step = Step().see(make_poll(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
     assert set(step.exits) == {None}
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
 
 
-def test_outage_timeout_starts_at_the_poll_that_saw_it_even_with_long_intervals() -> None:
+def test_outage_timeout_counts_from_the_first_poll_that_sees_the_outage_even_if_polls_are_rare() -> None:
     step = Step(parameters=parameters(pollInterval="5m"))
     step.see(make_poll(0), make_poll(300, NAMES), make_poll(600, NAMES), make_poll(899, NAMES))
     assert step.see(make_poll(900, NAMES)).exits == [None, None, None, None, Exit.TIMED_OUT]
@@ -253,7 +253,7 @@ def rolled(second: float, dark: tuple[str, ...] = (), **changed: dict[str, objec
 
 @pytest.mark.parametrize("scope", SCOPES)
 @pytest.mark.parametrize("name", ["cp-2", "w-2"])
-def test_step_never_completes_while_one_of_its_machines_is_stale(name: str, scope: Scope) -> None:
+def test_step_does_not_complete_while_the_status_of_one_of_its_machines_is_out_of_date(name: str, scope: Scope) -> None:
     own = name.startswith("cp") is (scope is CP)
     dark = [rolled(s, NAMES) for s in (30, 60)]
     step = Step(scope=scope).see(rolled(0), *dark, *(rolled(s, (name,)) for s in (70, 80, 90, 100, 110, 120)))  # type: ignore[misc,arg-type]
@@ -270,7 +270,7 @@ def test_preflight_never_reports_converged_while_a_machine_is_stale(changes: dic
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 
-def test_deletion_violates_the_budget_if_another_machine_is_not_ready_but_not_if_only_unreachable() -> None:
+def test_deleting_a_machine_violates_the_budget_if_a_peer_is_not_ready_but_not_if_it_is_unreachable() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
         make_poll(0, machines=rolling), make_poll(30, NAMES, machines=rolling), make_poll(90, NAMES, machines=rolling)

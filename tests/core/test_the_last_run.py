@@ -57,13 +57,13 @@ def test_refusal_after_a_failed_run_lists_its_remediation_actions_and_suggests_a
     )
 
 
-def test_run_without_a_recorded_result_blocks_the_next_only_if_it_remediated() -> None:
+def test_run_that_recorded_no_result_blocks_the_next_run_only_if_it_rebooted_or_deleted_a_machine() -> None:
     assert refused(SILENT) == ""
     assert refused(SILENT, replace(ACT, run="uid-0")) == ""
     assert SILENT.sentence in refused(SILENT, ACT)
 
 
-def test_run_is_not_blocked_if_the_last_run_is_absent_succeeded_was_acknowledged_or_is_itself() -> None:
+def test_only_an_unacknowledged_failure_of_another_run_blocks_a_run() -> None:
     assert refused(None) == ""
     assert refused(replace(BREACH, exit=0), ACT) == ""
     assert refused(BREACH, acknowledge="true") == ""
@@ -71,14 +71,14 @@ def test_run_is_not_blocked_if_the_last_run_is_absent_succeeded_was_acknowledged
     assert refused(BREACH, workflowUid="uid-2") != ""
 
 
-def test_new_pool_generation_lifts_the_block_after_a_failed_run_only_if_the_pool_is_in_scope() -> None:
+def test_failed_run_stops_blocking_a_new_run_once_a_pool_that_the_new_run_covers_has_changed() -> None:
     newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
     assert refused(newer, scope="control-plane") != ""
 
 
-def test_wider_scope_does_not_bypass_a_failed_last_run() -> None:
+def test_failed_workers_run_also_blocks_a_following_run_of_all_pools() -> None:
     """A run's record lists only the pools in its own scope."""
     narrow = replace(BREACH, generations={"uid-workers": 1})
     assert refused(narrow, scope="workers") != ""
@@ -86,7 +86,7 @@ def test_wider_scope_does_not_bypass_a_failed_last_run() -> None:
     assert refused(narrow, scope="control-plane") == "", "it never looked at these"
 
 
-def test_preflight_refuses_for_a_failed_last_run_and_for_another_lease_holder() -> None:
+def test_preflight_reports_both_that_the_last_run_failed_and_that_another_run_holds_the_lease() -> None:
     seen = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     poll = Poll(seen, RunState(started_at=NOON), parameters())
     ending = preflight(poll, LeaseState(outcome=BREACH), newer_run=None, holder="held by run-0")
@@ -100,21 +100,23 @@ def too_soon(seen: Snapshot, waited: float) -> bool:
     return refused_too_soon(poll, LeaseState()) == "some machines are not reported yet"
 
 
-def test_preflight_waits_up_to_a_minute_for_a_stale_machine() -> None:
+def test_preflight_waits_up_to_a_minute_for_a_machines_outdated_status_to_be_refreshed() -> None:
     one = snapshot(stale("w-1"), machine("w-2"), machine("w-3"))
     assert too_soon(one, 59)
     assert not too_soon(one, 60)
     assert not too_soon(snapshot(), 0), "all are reported"
 
 
-def test_preflight_waits_longer_during_an_outage_unless_the_cluster_is_paused() -> None:
+def test_preflight_keeps_waiting_for_machine_statuses_during_an_outage_unless_the_cluster_is_paused() -> None:
     away = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     assert too_soon(away, 3_600)
     assert not too_soon(replace(away, cluster=replace(CLUSTER, paused=True)), 0)
 
 
 @pytest.mark.parametrize(("before", "waits"), [(3, True), (4, False), (5, False)])
-def test_preflight_waits_for_machines_added_by_a_replica_change(before: int, waits: bool) -> None:
+def test_preflight_waits_instead_of_refusing_while_machines_from_a_scale_up_are_starting(
+    before: int, waits: bool
+) -> None:
     """The replica change ended the last run; this is the next run, started by the same commit."""
     workers = pool(WORKERS, replicas=5, generation=2)
     known = {workers.uid: Pin(workers.kind, workers.name, WORKERS, 1, before, workers.strategy)}
@@ -135,12 +137,14 @@ def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
-def test_run_ended_by_interruption_or_api_error_blocks_the_next_run_only_if_it_remediated(code: Exit) -> None:
+def test_after_an_interruption_or_api_error_the_next_run_is_refused_only_if_a_machine_was_remediated(
+    code: Exit,
+) -> None:
     assert refused(replace(BREACH, exit=code)) == ""
     assert refused(replace(BREACH, exit=code), ACT) != "", "it has done something"
 
 
-def test_run_on_other_pools_preserves_an_earlier_budget_violation() -> None:
+def test_run_on_other_pools_does_not_clear_an_earlier_runs_budget_violation() -> None:
     """A control-plane budget violation is followed by a workers-only run."""
     breach = replace(BREACH, generations={"uid-control-plane": 1})
     for code in (0, 4):
@@ -152,7 +156,7 @@ def test_run_on_other_pools_preserves_an_earlier_budget_violation() -> None:
     assert unseen(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
 
 
-def test_earlier_failed_runs_are_not_stored_as_a_growing_chain() -> None:
+def test_stored_failure_of_an_earlier_run_drops_the_failure_that_came_before_it() -> None:
     assert unseen(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
@@ -164,5 +168,5 @@ def test_run_metrics_count_only_its_own_unrefused_remediation_actions() -> None:
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
-def test_retried_run_keeps_the_record_of_the_earlier_failed_run_that_it_inherited() -> None:
+def test_retrying_a_run_does_not_forget_that_the_run_before_it_failed() -> None:
     assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

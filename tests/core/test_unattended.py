@@ -21,7 +21,7 @@ WEEK = timedelta(days=7)
 MOMENT = timedelta(microseconds=1)
 
 
-def test_backstop_starts_a_run_for_a_generation_that_has_none() -> None:
+def test_periodic_resync_starts_a_run_for_a_control_plane_generation_that_never_had_one() -> None:
     decision = judge(LOST, False, NOON)
 
     assert decision.need is Need.START
@@ -41,7 +41,9 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_backstop_skips_handled_deleting_unlabeled_or_week_old_generations(case: str) -> None:
+def test_backstop_skips_a_control_plane_that_has_a_run_is_deleting_is_unlabeled_or_changed_a_week_ago(
+    case: str,
+) -> None:
     watched, has_run, answer, why = CASES[case]
 
     decision = judge(watched, has_run, NOON)

@@ -42,7 +42,7 @@ def test_successful_poll_has_a_success_message_and_still_reports_findings_and_ma
     assert last(healthy(0, 15, 30), parameters(), CP) == Verdict(Exit.DONE, sentence, NOTED, counts=COUNTS)
 
 
-def test_immediate_relist_is_requested_before_reporting_success() -> None:
+def test_run_lists_all_objects_afresh_before_it_reports_success() -> None:
     found = last(healthy(0, 15, 30, whole=False), parameters(), CP)
     stays = "control-plane: done, must stay stable for 30s"
     assert found == Verdict(None, stays, NOTED, timedelta(0), COUNTS, relist=True)
@@ -57,13 +57,13 @@ def test_timeout_message_names_what_the_run_was_waiting_for() -> None:
     assert says(found.sentence, "10m", "12:00:00 UTC", "w-1: NotReady", "kubectl -n default get machines")
 
 
-def test_timeout_message_mentions_stability_if_the_run_never_became_stable() -> None:
+def test_timeout_message_says_so_if_the_run_was_only_waiting_for_the_cluster_to_stay_stable() -> None:
     found = last(healthy(0, 20), parameters(workersTimeout="20s"), WORKERS)
     assert found.exit is Exit.TIMED_OUT
     assert "waiting for stability; " in found.sentence
 
 
-def test_scope_without_a_pool_times_out_after_its_timeout() -> None:
+def test_workers_step_still_times_out_if_the_cluster_has_no_worker_pool() -> None:
     looks = [snapshot(pools=(pool(CP),), at=after(second)) for second in (0, 600)]
     assert last(looks, parameters(workersTimeout="10m"), WORKERS).exit is Exit.TIMED_OUT
 
@@ -94,7 +94,7 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_next_poll_is_due_when_the_overlap_grace_period_ends_but_not_in_under_a_second(
+def test_next_poll_is_due_when_handover_grace_expires_but_at_least_one_second_later(
     second: float, within: float
 ) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))

@@ -42,7 +42,7 @@ def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
     assert LeaseLock(cluster, cluster, run.parameters).peek()[0].progress.replaced == 6
 
 
-def test_workers_wait_for_approval_after_the_control_plane_if_before_workers_is_set() -> None:
+def test_before_workers_setting_makes_the_run_wait_for_approval_between_control_plane_and_workers() -> None:
     cluster = Cluster("cp", "w")
     run = cluster.run(canary=WORKERS)
     assert_suspended(run, 3)
@@ -50,7 +50,7 @@ def test_workers_wait_for_approval_after_the_control_plane_if_before_workers_is_
     run.resume().succeeded()
 
 
-def test_first_machine_approval_of_a_single_machine_pool_is_required_before_the_next_pool_starts() -> None:
+def test_approval_after_the_first_machine_is_required_even_if_the_pool_has_only_one_machine() -> None:
     cluster = Cluster("a", "b", workers={"a": 1, "b": 2})
     canary = json.dumps({"workers/a": {"afterFirstMachine": True}})
     cluster.run(canary=canary).stop_suspended()
@@ -69,7 +69,7 @@ def test_approval_is_asked_after_the_soak() -> None:
     assert_suspended(run, 1)
 
 
-def test_commit_while_awaiting_approval_replaces_one_more_machine_and_asks_again() -> None:
+def test_after_a_new_commit_resuming_the_run_replaces_only_one_machine_and_asks_for_approval_again() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("cp")
@@ -161,7 +161,7 @@ def test_lease_stays_renewed_for_over_a_week_while_awaiting_approval() -> None:
     assert days_ahead() <= 0
 
 
-def test_one_notification_asks_for_approval_once_the_run_can_be_resumed() -> None:
+def test_run_sends_exactly_one_notification_that_asks_for_approval() -> None:
     cluster, sent = Cluster("w"), []
     cluster.receiver = SimpleNamespace(send=sent.append)
     run = cluster.run(canary=json.dumps({"": {"afterFirstMachine": True, "soak": "20m"}}), stuckAfter="3m")

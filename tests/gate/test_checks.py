@@ -72,7 +72,7 @@ class Checked(Cluster):
 
 
 @pytest.mark.thorough
-def test_storage_rebuild_holds_the_next_machine_and_completion_without_timeout_or_alert() -> None:
+def test_run_waits_for_the_storage_rebuild_after_each_machine_and_neither_times_out_nor_alerts() -> None:
     cluster = Checked("cp", "w")
     cluster.rebuilds("cp", "w")
     run = cluster.checked(scope="all", stuckAfter="3m")
@@ -83,7 +83,7 @@ def test_storage_rebuild_holds_the_next_machine_and_completion_without_timeout_o
     assert pages(cluster) == []
 
 
-def test_a_check_that_fails_grants_nothing_and_does_not_end_the_run() -> None:
+def test_run_grants_no_permit_and_keeps_waiting_while_a_health_check_fails() -> None:
     cluster = Checked("w")
     cluster.healthy = lambda: False
     run = cluster.checked(400)
@@ -131,7 +131,7 @@ def test_unused_permit_is_revoked_when_the_check_fails_or_its_result_expires(how
 
 
 @pytest.mark.thorough
-def test_a_broken_machine_is_kept_while_the_check_fails() -> None:
+def test_broken_machine_is_not_removed_while_a_health_check_fails() -> None:
     cluster = Checked("w", workers={"w": 3})
     cluster.healthy = lambda: False
     faults.not_ready(cluster, "w-3")
@@ -141,7 +141,7 @@ def test_a_broken_machine_is_kept_while_the_check_fails() -> None:
 
 
 @pytest.mark.thorough
-def test_pool_check_also_holds_the_first_machine_of_the_next_pool() -> None:
+def test_health_check_of_one_pool_also_delays_the_first_machine_of_the_next_pool() -> None:
     cluster = Checked("a", "b", "c", workers={"a": 1, "b": 2, "c": 2}, check=replace(CHECK, pool="workers/b"))
     cluster.rebuilds("b")
     cluster.checked().succeeded()
@@ -150,7 +150,7 @@ def test_pool_check_also_holds_the_first_machine_of_the_next_pool() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "removed"), [("workers/b", ["a-1", "a-2"]), ("workers/typo", [])])
-def test_failing_pool_specific_check_blocks_earlier_pools_only_if_it_names_an_unknown_pool(
+def test_failing_check_of_one_pool_does_not_block_earlier_pools_unless_that_pool_does_not_exist(
     pool: str, removed: list[str]
 ) -> None:
     cluster = Checked("a", "b", workers={"a": 2, "b": 1}, check=replace(CHECK, pool=pool))

@@ -35,7 +35,7 @@ def test_the_control_plane_waits_for_a_new_worker_under_a_shared_budget() -> Non
     assert pages(cluster) == []
 
 
-def test_stuck_machine_still_sends_an_alert_and_times_out() -> None:
+def test_stuck_machine_causes_an_alert_and_a_timeout_even_with_min_ready_seconds() -> None:
     cluster = Cluster("w", workers={"w": 1})
     cluster.change("w", min_ready=600)
     cluster.plan("w-2", ready=float("inf"))

@@ -67,7 +67,7 @@ def test_next_permit_waits_until_the_previous_in_place_update_has_settled(
 
 
 @pytest.mark.parametrize("stage", STAGES)
-def test_workers_wait_for_the_last_control_plane_update(stage: str) -> None:
+def test_workers_get_no_permit_until_the_last_in_place_control_plane_update_has_finished(stage: str) -> None:
     facts, settled = STAGES[stage]
     poll = make_poll(machine("cp-1", **facts), machine("cp-2"), machine("cp-3"), old("w-1"), old("w-2"), old("w-3"))
     assert len(permitted(poll)) == settled
@@ -82,7 +82,7 @@ def test_scale_down_during_an_in_place_update_does_not_permit_a_second_update() 
     assert permitted(Poll(smaller, poll.memory, poll.parameters)) == []
 
 
-def test_the_run_polls_when_the_settle_time_ends() -> None:
+def test_next_poll_is_scheduled_for_the_end_of_the_90_second_wait_after_an_in_place_update() -> None:
     assert next_deadline(make_poll(updated("w-1", -80), old("w-2"), old("w-3"))).total_seconds() == 10
 
 
@@ -102,7 +102,7 @@ def test_in_place_update_uses_up_its_permit_and_is_not_reported_as_unpermitted(f
     assert "unpermitted" not in reported(poll)
 
 
-def test_an_update_or_a_later_delete_without_a_permit_is_reported() -> None:
+def test_in_place_update_or_delete_of_a_machine_without_a_valid_permit_is_reported() -> None:
     assert "unpermitted" in reported(make_poll(updating("cp-1"), old("cp-2"), old("cp-3")))
     deleted = updated("cp-1", -300, deleting_since=NOON)
     assert "unpermitted" in reported(make_poll(deleted, old("cp-2"), old("cp-3"), gate=Gate((SPENT,))))
@@ -119,7 +119,7 @@ def test_a_second_commit_gets_a_new_permit_for_the_same_machine(gate: Gate) -> N
 @pytest.mark.parametrize(
     ("moves", "new_set", "free"), [(False, True, True), (True, True, False), (False, False, False)]
 )
-def test_nodeless_worker_gets_a_permit_only_if_its_set_deletes_rather_than_updates(
+def test_worker_without_a_node_gets_a_permit_only_if_it_would_be_deleted_not_updated_in_place(
     moves: bool, new_set: bool, free: bool
 ) -> None:
     """A MachineSet that moves machines for an in-place update would skip it and update a healthy worker instead."""
@@ -130,7 +130,7 @@ def test_nodeless_worker_gets_a_permit_only_if_its_set_deletes_rather_than_updat
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_second_permit_for_the_same_machine_is_written_and_logged_only_while_the_lease_is_held(
+def test_machine_that_was_already_updated_gets_another_permit_only_while_the_run_holds_the_lease(
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))

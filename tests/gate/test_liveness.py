@@ -27,7 +27,7 @@ def test_preflight_refuses_a_rollout_if_the_admission_gate_is_not_in_effect(faul
     assert cluster.grants == []
 
 
-def test_preflight_names_a_gate_that_was_never_installed():
+def test_preflight_fails_and_names_the_missing_rollout_permit_if_the_gate_is_not_installed():
     run = Cluster("cp", enforce=False).run()
     assert run.exit in (3, 77)
     assert "rolloutpermit" in run.sentence.lower()
@@ -130,7 +130,7 @@ def test_pool_override_is_logged_with_its_author_and_not_reported_as_unpermitted
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("target", ["machine", "pool"])
-def test_an_unused_override_counts_against_the_budget(target):
+def test_manual_gate_override_counts_against_the_budget_before_it_is_used(target):
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.back_off()
     if target == "pool":

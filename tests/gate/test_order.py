@@ -57,7 +57,7 @@ def test_no_worker_is_removed_if_version_skew_would_block_its_replacement(versio
 
 
 @pytest.mark.thorough
-def test_run_refused_for_version_skew_needs_no_acknowledgement_once_fixed():
+def test_next_run_needs_no_acknowledge_flag_after_a_version_skew_refusal_is_fixed():
     cluster = Cluster("cp")
     cluster.change("w", version="v1.36.0")
     cluster.run().refused("version-skew")
@@ -83,7 +83,7 @@ def test_a_worker_template_changed_mid_run_needs_a_new_run(during, killed):
 
 
 @pytest.mark.thorough
-def test_worker_commit_between_the_control_plane_and_workers_steps_needs_a_new_run():
+def test_workers_step_fails_if_the_workers_spec_changes_after_the_control_plane_step_has_ended():
     cluster = Cluster("cp")
     run = Run(cluster)
     assert run.step("control-plane").exit == 0

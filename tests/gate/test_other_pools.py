@@ -19,7 +19,7 @@ def test_paused_pool_gets_no_permit_and_does_not_block_later_pools() -> None:
     cluster.run(acknowledge="true").succeeded()
 
 
-def test_an_idle_pool_may_surge_and_scale_during_an_upgrade() -> None:
+def test_worker_pool_with_nothing_to_replace_may_use_max_surge_and_scale_during_an_upgrade() -> None:
     cluster = Cluster()
     cluster.change("w", max_surge=1, max_unavailable=0)
     cluster.change("cp", version=NEW)

@@ -30,7 +30,7 @@ def test_run_with_an_exhausted_budget_proceeds_by_replacing_the_down_machine_fir
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_exceeded_budget_is_refused_and_the_suggested_override_repairs_it(down):
+def test_run_is_refused_with_too_many_machines_down_and_succeeds_after_the_suggested_overrides(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
@@ -47,7 +47,7 @@ def test_exceeded_budget_is_refused_and_the_suggested_override_repairs_it(down):
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
 
 
-def test_workers_run_replaces_a_broken_worker_before_it_ends_for_an_outdated_control_plane():
+def test_workers_only_run_replaces_a_broken_worker_then_fails_because_the_control_plane_is_outdated():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
@@ -142,7 +142,7 @@ def test_powered_off_worker_gets_no_permit_just_because_its_name_sorts_first():
     assert cluster.grants == []
 
 
-def test_no_permit_is_granted_if_delete_machine_marks_a_healthy_worker_over_a_broken_one():
+def test_no_permit_is_granted_if_a_worker_is_broken_but_a_healthy_one_is_annotated_for_deletion():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
     faults.annotate(cluster, "w-2", DELETE_MACHINE)
@@ -159,7 +159,7 @@ def test_machine_deployments_deletion_order_decides_which_worker_is_logged_as_ne
 
 
 @pytest.mark.thorough
-def test_control_plane_permit_moves_to_a_machine_annotated_after_the_grant():
+def test_control_plane_permit_moves_to_a_machine_that_later_gets_the_delete_machine_annotation():
     cluster = Cluster("cp")
     cluster.once(lambda: cluster.grants, lambda: faults.annotate(cluster, "cp-3", DELETE_MACHINE))
     cluster.run().succeeded()
@@ -246,7 +246,7 @@ def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(poo
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
-def test_old_machine_set_with_only_a_missing_replica_may_scale_to_zero_without_removing_a_machine():
+def test_old_machine_set_whose_last_replica_has_no_machine_is_permitted_to_scale_to_zero():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
@@ -308,7 +308,7 @@ def test_a_powered_off_control_plane_machine_needs_a_manual_delete():
 
 
 @pytest.mark.thorough
-def test_broken_surplus_control_plane_machine_needs_the_delete_machine_annotation():
+def test_scale_down_removes_a_broken_control_plane_machine_once_it_has_the_delete_machine_annotation():
     cluster = Cluster(control_planes=4)
     faults.not_ready(cluster, "cp-4")
     cluster.scale("cp", 3)

@@ -20,20 +20,20 @@ def cluster():
     return cluster
 
 
-def test_controller_back_off_is_logged_with_a_nudge_command_and_does_not_time_out(cluster):
+def test_run_does_not_time_out_during_controller_back_off_and_logs_the_command_that_ends_it(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
 
 
-def test_sync_period_set_shorter_than_the_controllers_real_back_off_does_not_fail_the_run(cluster):
+def test_run_succeeds_even_if_a_controller_backs_off_for_longer_than_the_configured_sync_period(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m", syncPeriod="1s")
     run.succeeded()
     assert "the cause is unknown" in run.logged("unused-permit")
 
 
 @pytest.mark.thorough
-def test_a_permit_that_is_never_used_times_out(cluster):
+def test_run_times_out_if_the_controller_never_uses_its_permit(cluster):
     cluster.pool("a").retry_at = NEVER
     assert cluster.run(scope="workers", workersTimeout="2m").exit == 4
     (grant,) = cluster.grants
@@ -95,7 +95,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
 
 
 @pytest.mark.thorough
-def test_removal_with_a_just_revoked_permit_via_a_lagging_admission_cache_stays_within_the_budget(cluster):
+def test_budget_is_kept_if_a_stale_admission_cache_lets_a_controller_use_a_revoked_permit(cluster):
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
     cluster.after(63, faults.recover, cluster, "c-1")
@@ -158,7 +158,7 @@ def test_next_run_revokes_a_leftover_worker_permit_if_the_control_plane_must_go_
 
 
 @pytest.mark.parametrize("outcome", ["converged", "refused"])
-def test_a_run_that_ends_in_preflight_revokes_an_inherited_permit(cluster, outcome):
+def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(cluster, outcome):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
     if outcome == "converged":
         cluster.change("a", config="a-1")
@@ -215,7 +215,7 @@ def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
 
 
 @pytest.mark.thorough
-def test_permit_for_a_broken_machine_is_revoked_when_a_healthy_one_is_marked_for_deletion():
+def test_permit_for_a_broken_worker_removes_nothing_once_a_healthy_one_is_annotated_to_go_first():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.back_off()

@@ -53,7 +53,7 @@ def test_unused_permit_is_revoked_before_the_run_suspends_itself(monkeypatch: py
     assert cluster.removed == []
 
 
-def test_run_waits_in_its_pod_instead_of_suspending_once_the_suspension_limit_is_reached(
+def test_run_waits_in_its_pod_once_it_has_been_suspended_the_maximum_number_of_times(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", 1)

@@ -81,7 +81,7 @@ def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_or_has_an
 @pytest.mark.parametrize(
     ("windows", "period", "warned"), [("00:00 18m", "0s", True), ("00:00 1h", "0s", False), ("00:00 18m", "1m", False)]
 )
-def test_window_short_enough_to_be_consumed_by_controller_back_off_is_reported(
+def test_run_warns_if_the_window_is_too_short_for_controller_back_off_plus_one_replacement(
     windows: str, period: str, warned: bool
 ) -> None:
     run = metal("w").run(MINUTE, windows=windows, syncPeriod=period, scope="workers", **TIMEOUTS)
@@ -112,14 +112,14 @@ def test_control_plane_scale_down_waits_for_the_maintenance_window() -> None:
     assert [grant.at >= 2 * HOUR for grant in cluster.grants] == [True, True]
 
 
-def test_a_control_plane_commit_during_the_wait_rolls_out_in_the_window() -> None:
+def test_control_plane_commit_made_while_waiting_for_a_window_is_rolled_out_in_that_window() -> None:
     cluster = Cluster("cp")
     cluster.after(HOUR, lambda: cluster.commit("cp"))
     cluster.run(windows="02:00 6h").succeeded()
     assert [grant.at >= 2 * HOUR for grant in cluster.grants] == [True] * 3
 
 
-def test_a_worker_commit_during_the_wait_needs_a_new_run() -> None:
+def test_run_fails_if_a_worker_commit_arrives_while_it_waits_for_a_maintenance_window() -> None:
     cluster = Cluster("w")
     cluster.after(HOUR, lambda: cluster.commit("w"))
     cluster.run(windows="02:00 6h").refused("new-run")

@@ -108,7 +108,7 @@ def test_permit_write_that_arrives_after_the_exit_handler_has_run_is_rejected():
 
 
 @pytest.mark.thorough
-def test_grant_preserves_a_concurrent_override_and_its_history():
+def test_granting_a_permit_does_not_overwrite_an_override_that_was_added_at_the_same_time():
     cluster = Cluster("cp")
     history = [{"action": "open", "target": "Machine/x", "by": "alice", "reason": "r", "at": "2026-01-05T00:00:00Z"}]
 

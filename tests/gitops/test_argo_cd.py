@@ -33,7 +33,7 @@ def test_one_commit_triggers_an_enforced_rollout(site: Installation) -> None:
     assert site.runs() - before == {name}
 
 
-def test_a_workers_only_commit_is_held_until_it_is_submitted(site: Installation) -> None:
+def test_commit_that_changes_only_workers_is_held_until_the_user_submits_a_run(site: Installation) -> None:
     lab, before = site.lab, site.runs()
     site.hold_workers()
     hint = re.compile(r"held .*(capi-rollout submit --scope workers.*)")

@@ -49,7 +49,7 @@ def test_argo_cds_default_machine_deployment_check_can_block_a_sync_wave_but_our
 
 
 @pytest.mark.parametrize("moment", CONTROL_PLANE)
-def test_exported_control_plane_check_gives_the_expected_status_at_each_rollout_stage(
+def test_exported_argo_cd_health_check_rates_the_control_plane_correctly_throughout_a_rollout(
     moment: str, tmp_path: Path
 ) -> None:
     assert health(at(moment, CONTROL_PLANES), OURS, tmp_path) == CONTROL_PLANE[moment][0]

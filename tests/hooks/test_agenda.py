@@ -12,7 +12,7 @@ from tests.permits.polls import make_poll, sets
 
 
 @pytest.mark.parametrize(("machine", "abandoned"), [("w-1", False), ("w-3", True)])
-def test_machines_workflow_steps_are_not_abandoned_between_permit_use_and_machine_deletion(machine, abandoned):
+def test_workflow_keeps_showing_a_machine_whose_set_was_scaled_down_but_that_is_not_deleted_yet(machine, abandoned):
     """The MachineSet is scaled down but its controller has not deleted w-1 yet, so w-2 is already predicted as the next
     removal.
     """

@@ -29,7 +29,7 @@ def test_replacing_a_broken_or_degraded_machine_runs_all_hooks(pool, state):
 
 
 @pytest.mark.parametrize(("pool", "stage"), [("cp", "ready"), ("w", "ready"), ("w", "provision")])
-def test_no_hooks_run_for_the_removal_of_a_replacement_machine_that_was_never_ready(pool, stage):
+def test_removing_a_new_machine_that_never_became_ready_runs_no_hooks(pool, stage):
     lab = Hooked(pool)
     lab.plan(f"{pool}-4", **{stage: NEVER})
     lab.on_removal(f"{pool}-1", lab.after, 40, lab.revert, pool)
@@ -60,7 +60,7 @@ def test_hooks_run_for_the_removal_of_a_replacement_machine_that_had_been_ready(
 @both_pools
 @pytest.mark.parametrize("how", ["override", "delete"])
 @pytest.mark.parametrize("when", ["between runs", "while a run waits"])
-def test_removal_without_a_permit_runs_only_the_after_machine_hook(pool, how, when):
+def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_before_machine_hook(pool, how, when):
     lab, name = Hooked(pool), f"{pool}-1"
     node, address = lab.machine(name).node.name, lab.machine(name).address
     remove = lab.override if how == "override" else lambda name: faults.delete(lab, name)
@@ -102,7 +102,7 @@ def test_next_run_executes_after_machine_hook_for_a_manually_deleted_machine():
 
 
 @pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
-def test_scale_down_passes_hooks_no_replacement_and_runs_before_machine_only_if_it_needs_a_permit(pool, replicas):
+def test_scale_down_runs_after_machine_hook_always_but_before_machine_hook_only_with_a_permit(pool, replicas):
     lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
     lab.run().succeeded()
     lab.scale(pool, replicas)
@@ -158,7 +158,7 @@ def test_exempt_pool_gets_no_hooks():
 
 
 @pytest.mark.parametrize("wait", ["window", "approval", "check"])
-def test_hooks_start_only_after_the_window_approval_or_check_wait(wait):
+def test_hooks_do_not_start_while_the_run_waits_for_a_window_an_approval_or_a_check(wait):
     lab = Hooked("w", workers={"w": 1})
     if wait == "approval":
         lab.at(1200, lambda: lab.last.approve())
@@ -182,7 +182,7 @@ def test_first_machine_approval_is_requested_after_that_machines_hooks_have_run(
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_run_waiting_for_a_window_or_approval_repairs_a_machine_with_hooks_then_waits_again(wait):
+def test_run_interrupts_its_wait_for_a_window_or_approval_to_replace_a_broken_machine_with_hooks(wait):
     lab = Hooked("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **wait)

@@ -52,7 +52,7 @@ def control_plane(*records, **facts):
 
 
 @pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
-def test_only_per_machine_hooks_limit_concurrent_replacements_to_one(phase, serial):
+def test_machine_hooks_limit_replacements_to_one_at_a_time_but_rollout_hooks_do_not(phase, serial):
     poll = make_poll(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
     assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
     assert most_open(poll) == (1 if serial else 3)
@@ -61,7 +61,7 @@ def test_only_per_machine_hooks_limit_concurrent_replacements_to_one(phase, seri
 @pytest.mark.parametrize(
     ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
 )
-def test_run_does_not_count_as_in_hooks_once_the_machine_is_abandoned_or_being_replaced(changes, expected):
+def test_run_stops_waiting_for_hooks_once_the_machines_replacement_starts_or_is_abandoned(changes, expected):
     assert is_in_hooks(make_poll(memory=in_round("w-1", **changes))) is expected
 
 
@@ -78,7 +78,7 @@ def test_run_does_not_count_as_in_hooks_once_the_machine_is_abandoned_or_being_r
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
     ],
 )
-def test_before_machine_hook_counts_as_done_only_if_it_succeeded_for_the_current_machine_attempt(memory, phases):
+def test_before_machine_hook_is_done_only_if_it_succeeded_for_this_attempt_to_replace_this_machine(memory, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
     assert lacking(make_poll(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
 
@@ -145,13 +145,15 @@ def test_removing_the_hooks_drops_their_values_from_the_replacement_record():
     ],
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
-def test_hook_values_of_a_permitted_machine_are_stored_in_its_replacement_record(record, stored, result, expected):
+def test_replacement_record_stores_the_inputs_for_later_hooks_while_its_machine_has_a_permit(
+    record, stored, result, expected
+):
     memory = in_round("cp-1", ran(BEFORE, prepare=result))
     poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_stored_hook_values_are_dropped_if_the_machine_has_no_permit_or_its_pool_is_deleted():
+def test_inputs_saved_for_later_hooks_are_dropped_if_the_machine_has_no_permit_or_its_pool_is_gone():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -171,20 +173,22 @@ def test_stored_hook_values_are_dropped_if_the_machine_has_no_permit_or_its_pool
         ([succeeded("cp-0", "cp-4", departed="cp-1", departed_at=ago(5))], []),
     ],
 )
-def test_removal_makes_that_machines_after_hooks_pending_exactly_once(stored, expected):
+def test_after_machine_hooks_are_queued_exactly_once_for_a_removed_machine(stored, expected):
     record = opened("cp-0", departed_at=ago(5), departed="cp-1")
     assert with_pending_hooks(control_plane(*stored), record) == replace(record, pending=tuple(expected))
 
 
 @pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
-def test_replacement_machine_removed_between_polls_gets_after_hooks_unless_it_had_a_permit(permitted, added):
+def test_after_machine_hooks_are_queued_for_a_new_machine_that_vanished_unless_it_had_a_permit(permitted, added):
     stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
     record = opened("cp-0", departed="cp-9", departed_at=ago(5))
     assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
 
 
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
-def test_machine_that_is_its_own_successor_gets_after_hooks_only_if_updated_in_place(in_place, expected):
+def test_replacement_whose_old_and_new_machine_are_the_same_runs_after_hooks_only_if_updated_in_place(
+    in_place, expected
+):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
     assert with_pending_hooks(control_plane(), record).pending == expected
 
@@ -199,7 +203,7 @@ def test_machine_that_is_its_own_successor_gets_after_hooks_only_if_updated_in_p
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_last_successful_after_machine_hook_resets_the_time_the_replacement_became_available(
+def test_new_machine_counts_as_available_only_from_when_its_last_after_machine_hook_succeeded(
     pending, failure, since, left, expected
 ):
     record = replace(PENDING, pending=pending, available_at=since)

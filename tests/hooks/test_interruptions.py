@@ -56,7 +56,7 @@ def test_after_rollout_hook_runs_after_a_timeout():
     assert (lab.calls[-1].values["outcome"], [each.phase for each in run.rounds]) == ("failed", ["Failed"])
 
 
-def test_run_with_hooks_is_refused_if_the_workflow_has_no_per_machine_steps():
+def test_run_with_hooks_is_refused_if_its_workflow_lacks_the_steps_that_would_call_them():
     lab = Hooked("w")
     lab.has_rounds = False
     run = lab.run()
@@ -69,7 +69,7 @@ def test_run_without_hooks_succeeds_even_if_the_workflow_has_no_per_machine_step
     lab.run().succeeded()
 
 
-def test_workflow_at_its_size_limit_ends_before_the_next_hook():
+def test_run_ends_and_asks_for_a_new_run_when_the_workflow_is_too_large_to_add_another_hook():
     lab = Hooked("w")
     lab.full_after = 2
     lab.run().refused("new-run")
@@ -77,7 +77,7 @@ def test_workflow_at_its_size_limit_ends_before_the_next_hook():
     lab.run().succeeded()
 
 
-def test_workflow_at_its_size_limit_finishes_if_it_has_no_hooks():
+def test_rollout_without_hooks_succeeds_even_if_the_workflow_reaches_argos_size_limit():
     lab = Hooked("w", hooks={})
     lab.full_after = 1
     run = lab.run()

@@ -61,21 +61,21 @@ def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_st
 @pytest.mark.parametrize(
     ("key", "size", "full"), [("compressedNodes", FULL, True), ("compressedNodes", 9, False), ("message", FULL, False)]
 )
-def test_workflow_size_limit_counts_only_its_compressed_nodes(key, size, full):
+def test_only_the_compressed_nodes_field_decides_whether_a_workflow_is_at_its_size_limit(key, size, full):
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_number_of_the_last_machine_shown_in_the_workflow_is_read_only_from_finished_pods():
+def test_latest_replacement_number_is_the_highest_one_that_a_succeeded_pod_has_output():
     phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
 
-def test_pool_whose_per_machine_argo_step_was_skipped_does_not_count_as_started():
+def test_pool_is_not_listed_as_started_if_argo_skipped_its_machine_step():
     nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_supervising_step_is_found_as_the_argo_retry_node_in_the_group_of_the_per_machine_steps():
+def test_per_machine_steps_find_the_argo_node_of_the_step_that_supervises_them():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -84,7 +84,7 @@ def test_supervising_step_is_found_as_the_argo_retry_node_in_the_group_of_the_pe
     assert [supervisor_of(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
 
 
-def test_finished_hook_phase_reports_its_hooks_and_only_results_of_up_to_4_kib():
+def test_hook_results_are_read_from_the_workflow_status_unless_they_exceed_4_kib():
     nodes = phase_nodes("before-machine", "Succeeded", outputs=inputs(a="x" * 4096, b="x" * 4097))
     assert list(hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
 
@@ -108,7 +108,7 @@ def test_hook_phase_that_fails_without_a_pod_reports_argos_message():
 @pytest.mark.parametrize(
     ("answers", "writes"), [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), TRIES), (NotFound("gone"), 1)]
 )
-def test_finished_steps_progress_is_set_to_one_of_one_and_write_errors_are_ignored(answers, writes):
+def test_argo_progress_of_a_finished_step_is_set_to_complete_and_write_errors_are_ignored(answers, writes):
     cluster = Mock(get=Mock(return_value={"progress": "0/40", "kind": "K"}), update=Mock(side_effect=answers))
     count_as_one(cluster, "argo", "node-1")
     assert [call.args[1:] for call in cluster.update.mock_calls] == [

@@ -47,7 +47,7 @@ def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_healthy_rollout_shows_each_machine_in_the_workflow_with_at_most_two_extra_attempts(seed):
+def test_healthy_rollout_shows_one_step_group_per_machine_in_the_workflow_and_at_most_two_more(seed):
     lab, parameters = random_rollout(Random(seed))
     outdated = {machine.name for machine in lab.machines() if not machine.up_to_date}
     run = lab.run(20000, **parameters)
@@ -57,7 +57,7 @@ def test_healthy_rollout_shows_each_machine_in_the_workflow_with_at_most_two_ext
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_disturbed_rollout_skips_no_hook_and_a_later_run_finishes_it(seed):
+def test_no_hook_is_skipped_when_random_faults_interrupt_a_rollout_and_a_later_run_finishes_it(seed):
     random = Random(f"disturbed {seed}")
     lab, parameters = random_rollout(random)
     lab.races = True

@@ -40,7 +40,7 @@ def gate_waits_for_hook(lab, name, monkeypatch):
 
 
 @pytest.mark.parametrize(("pool", "n"), [("w", 3), ("cp", 1)])
-def test_next_run_retries_a_failed_after_machine_hook_that_a_readiness_gate_waits_for(pool, n, monkeypatch):
+def test_next_run_retries_a_failed_after_machine_hook_if_the_new_machine_needs_it_to_become_ready(pool, n, monkeypatch):
     lab = Hooked(pool)
     gate_waits_for_hook(lab, f"{pool}-{n + 3}", monkeypatch)
     lab.fail(AFTER, f"{pool}-{n}")
@@ -79,7 +79,7 @@ def test_before_hook_that_fails_after_the_window_closed_fails_the_run():
 
 
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
-def test_a_hook_added_in_mid_run_ends_the_run(phase, monkeypatch):
+def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase, monkeypatch):
     """In a large fleet, the `hooks` setting is read from a live ConfigMap, but a running Workflow keeps the steps that
     it started with.
     """
@@ -102,7 +102,7 @@ def test_a_hook_added_in_mid_run_ends_the_run(phase, monkeypatch):
     assert lab.removed == []
 
 
-def test_hook_phase_configured_after_the_workflow_started_ends_the_run(monkeypatch):
+def test_run_fails_if_a_hook_is_configured_for_a_phase_that_its_running_workflow_lacks(monkeypatch):
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
     stores(monkeypatch)
     monkeypatch.setattr(argo, "ORDER", tuple(each for each in argo.ORDER if each != BEFORE))
@@ -182,7 +182,7 @@ def test_replacement_machine_gets_no_permit_while_the_after_machine_hook_is_runn
     )
 
 
-def test_hooks_of_a_misspelled_pool_fail_the_run_before_any_permit():
+def test_run_fails_before_any_permit_if_hooks_are_configured_for_a_misspelled_pool_name():
     lab = Hooked("w", hooks={"workers/ww": {BEFORE: ["record"]}})
     run = lab.run()
     run.refused("hook")

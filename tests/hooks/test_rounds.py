@@ -28,7 +28,7 @@ def test_permits_do_not_wait_for_slow_per_machine_workflow_pods_if_there_are_no_
     assert lab.grants[-1].at - lab.grants[0].at < 100
 
 
-def test_machines_workflow_step_includes_soak_and_check_stages_and_succeeds_after_them():
+def test_workflow_shows_soak_and_health_check_as_stages_of_a_machines_replacement():
     lab = Hooked("w", workers={"w": 1}, hooks={}, timings=replace(LAB, ready=(40, 40)))
     lab.check(lambda: lab.seconds > 100 and (not lab.removed or lab.seconds > 600))
     run = lab.run(**SOAKING)
@@ -38,7 +38,7 @@ def test_machines_workflow_step_includes_soak_and_check_stages_and_succeeds_afte
     assert only.ended > max(600, lab.available_at("w-2") + SOAK)
 
 
-def test_workflow_step_of_an_unfinished_replacement_fails_and_reappears_in_the_next_run():
+def test_unfinished_replacement_is_shown_as_a_failed_argo_step_and_is_shown_again_by_the_next_run():
     lab = Hooked("w", workers={"w": 1}, hooks={})
     lab.plan("w-2", ready=500)
     assert [(each.machine, each.phase) for each in lab.run(**SOAKING).rounds] == [("w-1", "Failed")]

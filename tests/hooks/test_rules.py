@@ -17,7 +17,7 @@ pytestmark = pytest.mark.thorough
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
-def test_all_phases_run_in_order_with_the_values_of_each_machine():
+def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():
     lab = Hooked()
     old = {m.name: (m.node.name, m.address, m.template.version) for m in lab.machines()}
     for pool in ("cp", "w"):
@@ -106,7 +106,7 @@ def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_read
 
 
 @both_pools
-def test_after_machine_runs_before_a_readiness_gate_that_waits_for_it(pool, monkeypatch):
+def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_the_hook(pool, monkeypatch):
     lab, usual = Hooked(pool), lifecycle.machine_conditions
 
     def conditions(machine, *arguments):
@@ -120,7 +120,7 @@ def test_after_machine_runs_before_a_readiness_gate_that_waits_for_it(pool, monk
 
 
 @both_pools
-def test_after_machine_runs_before_a_required_condition_that_waits_for_it(pool):
+def test_after_machine_hook_does_not_wait_for_a_required_condition_that_depends_on_the_hook(pool):
     lab, name = Hooked(pool), f"{pool}-4"
 
     def restore():
@@ -191,7 +191,7 @@ def test_before_machine_hook_reruns_when_another_worker_becomes_next(when):
     assert [(each.machine, each.phase) for each in lab.last.rounds][:2] == [("w-1", "Failed"), ("w-3", "Succeeded")]
 
 
-def test_after_machine_hook_gets_no_other_machines_result_if_the_controller_removes_another_worker():
+def test_after_machine_hook_is_called_for_the_worker_actually_removed_not_the_predicted_one():
     lab = Hooked("w")
     lab.stall("w")
     lab.races = True
@@ -225,14 +225,14 @@ def test_no_hook_runs_when_no_machine_needs_replacing():
     assert (lab.calls, [run.rounds for run in lab.runs]) == ([], [[], []])
 
 
-def test_after_hook_gets_the_result_of_the_only_before_hook_even_if_their_names_differ():
+def test_result_of_a_single_before_hook_is_passed_to_an_after_hook_with_a_different_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {AFTER: ["other"]}, "workers/w": {BEFORE: ["a"]}})
     lab.result_of = lambda _: "007"
     lab.run().succeeded()
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["007"]
 
 
-def test_with_several_before_hooks_an_after_hook_gets_the_result_of_the_one_with_its_name():
+def test_after_hook_gets_the_result_of_the_before_hook_of_the_same_name_if_there_are_several():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
     odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
     lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")

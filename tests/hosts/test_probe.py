@@ -82,7 +82,7 @@ def test_hosts_precondition_lists_each_resource_kind_only_once_for_all_pools(kin
 
 
 @pytest.mark.parametrize(("kind", "denied"), [(Sidero, "Server"), (Metal3, "BareMetalHost")])
-def test_forbidden_host_list_makes_the_precondition_unknown_and_is_not_requested_again(
+def test_if_listing_hosts_is_forbidden_the_precondition_is_unknown_and_the_list_is_not_retried(
     kind: type[Rack], denied: str
 ) -> None:
     api = Api(rack_of(kind), denied)

@@ -121,7 +121,7 @@ def test_commands_incompatible_with_kind_are_refused(on_kind: Machine, shell: Sh
     assert (code, REFUSALS[words] in said) == (1, True)
 
 
-def test_up_on_kind_is_refused_while_process_based_cluster_runs(
+def test_starting_a_kind_cluster_is_refused_while_a_test_cluster_runs_as_local_processes(
     machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cluster, "records", lambda: ["etcd"])

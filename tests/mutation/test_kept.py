@@ -5,7 +5,7 @@ from pathlib import Path
 from tests.mutation.kept import Judgement, Kept
 
 
-def test_cached_result_is_valid_until_a_file_changes(tmp_path: Path) -> None:
+def test_cached_mutation_test_result_is_reused_until_a_source_file_changes(tmp_path: Path) -> None:
     source = tmp_path / "quorum.py"
     source.write_text("votes = 2")
     judgement = Judgement("guards/quorum.py  50  49", ("one survived",))

@@ -81,7 +81,7 @@ def test_a_rejected_write_is_not_acknowledged(backends: list[Backend]) -> None:
     assert writer.acknowledged == {}
 
 
-def test_an_etcd_write_is_lost_when_no_member_has_it(backends: list[Backend]) -> None:
+def test_client_counts_an_acknowledged_write_as_lost_only_if_no_etcd_member_has_it(backends: list[Backend]) -> None:
     writer = Writer(EtcdKeys(members(backends)))
     writer.step()
     backends[2].stored.append(backends[0].stored.pop())

@@ -54,7 +54,9 @@ def alerts(url: str) -> list[dict[str, Any]]:
 
 
 @pytest.mark.thorough
-def test_each_message_becomes_one_alert_and_repeat_replaces_it(alertmanager: str, tmp_path: Path) -> None:
+def test_each_message_becomes_one_alert_and_sending_it_again_creates_no_duplicate(
+    alertmanager: str, tmp_path: Path
+) -> None:
     to = receiver(tmp_path, Notify.ALERTMANAGER, url=f"{alertmanager}/api/v2/alerts")
     sent = [replace(message, at=ServerClock().now()) for message in messages()]
     assert [to.send(message) for message in sent] == [None] * len(sent)

@@ -90,7 +90,9 @@ def test_notification_is_redelivered_marked_as_repeat_after_step_is_killed_while
     assert sorted(mark in each.raw for each in inbox.delivered) == [False] * len(messages) + [True] * len(messages)
 
 
-def test_redelivered_messages_give_one_alertmanager_alert_each(alertmanager: str, tmp_path: Path) -> None:
+def test_notification_that_is_sent_again_creates_no_duplicate_alert_in_alertmanager(
+    alertmanager: str, tmp_path: Path
+) -> None:
     messages = told(Notify.ALERTMANAGER, f"{alertmanager}/api/v2/alerts", tmp_path)
     for _ in range(400):  # Alertmanager ingests alerts after responding
         if len(found := alerts(alertmanager)) >= len(messages):

@@ -103,7 +103,7 @@ def test_url_credentials_move_to_basic_auth_header() -> None:
         ("c2VjcmV0cw==", [b"c2VjcmV0cw==", b"secrets"]),
     ],
 )
-def test_webhook_request_is_signed_with_key(key: str, secrets: list[bytes]) -> None:
+def test_webhook_request_is_signed_with_the_configured_key(key: str, secrets: list[bytes]) -> None:
     """The signature covers ID, timestamp and body, joined by dots, as https://www.standardwebhooks.com specifies."""
     made = request(Notify.WEBHOOK, URLS[Notify.WEBHOOK], key, failed("ä"))
     signed = f"{made.headers['webhook-id']}.{made.headers['webhook-timestamp']}.{json.dumps(made.body)}"

@@ -44,7 +44,7 @@ def step(world: Bench, to: Receiver, verb: str = "") -> Result:
 
 
 @pytest.mark.thorough
-def test_successful_rollout_sends_started_and_finished(inbox: Inbox, tmp_path: Path) -> None:
+def test_successful_rollout_sends_a_started_and_a_finished_notification(inbox: Inbox, tmp_path: Path) -> None:
     world, to = bench(), receiver(tmp_path, url=f"{inbox.url}/{SECRET}")
     assert step(world, to).exit is Exit.DONE
     assert inbox.told() == [("started", False, 200), ("finished", False, 200)]
@@ -81,7 +81,9 @@ def test_alertmanager_is_sent_an_active_alert_every_minute(inbox: Inbox, tmp_pat
 
 
 @pytest.mark.thorough
-def test_report_step_resends_failure_that_alertmanager_already_accepted(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_repeats_the_failure_alert_even_if_alertmanager_already_accepted_it(
+    inbox: Inbox, tmp_path: Path
+) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, Notify.ALERTMANAGER, url=inbox.url)
     ended(world, step(world, to))
     (accepted,) = inbox.delivered[-1].body
@@ -186,7 +188,9 @@ def test_report_step_notifies_preflight_refusal(inbox: Inbox, tmp_path: Path) ->
     assert inbox.told() == [("failed", False, 200)]
 
 
-def test_report_step_notifies_success_when_lease_was_never_held(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_sends_the_success_notification_even_if_the_run_never_held_the_lease(
+    inbox: Inbox, tmp_path: Path
+) -> None:
     world = bench()
     outputs = {"parameters": [{"name": "summary", "value": "workers: all is well"}]}
     done = {"type": "Pod", "templateName": "workers", "phase": "Succeeded", "outputs": outputs}

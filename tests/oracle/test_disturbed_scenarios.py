@@ -38,5 +38,7 @@ def test_sampled_scenarios_keep_expected_exit_code_under_disturbance(name: str, 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("disturbance", ALL)
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_all_scenarios_keep_expected_exit_code_under_every_disturbance(name: str, disturbance: str, seed: int) -> None:
+def test_harmless_management_cluster_disturbances_change_the_exit_code_of_no_scenario(
+    name: str, disturbance: str, seed: int
+) -> None:
     ends_as_it_must(name, disturbance, seed)

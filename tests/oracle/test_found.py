@@ -117,7 +117,7 @@ def test_control_plane_deletion_right_after_workload_api_outage_is_no_budget_vio
     assert run.exit == Exit.DONE, run.log
 
 
-def test_run_started_while_last_old_control_plane_machine_is_deleting_succeeds() -> None:
+def test_run_succeeds_if_it_starts_while_the_last_old_control_plane_machine_is_being_deleted() -> None:
     """Check that a run may start while the last old control-plane machine is deleting and the previous replacement is
     still starting.
 

@@ -51,7 +51,7 @@ def test_step_killed_at_sampled_points_ends_with_same_result(name: str) -> None:
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", SHORT + LONG)
-def test_step_killed_at_every_point_ends_with_same_result(name: str) -> None:
+def test_step_ends_with_the_same_result_no_matter_when_it_is_killed_and_restarted(name: str) -> None:
     for moment in moments(name):
         survives(name, moment)
 

@@ -52,7 +52,7 @@ some = pytest.mark.parametrize(
 
 
 @some
-def test_scenario_with_no_api_data_hidden_remediates_only_when_expected(name: str) -> None:
+def test_only_the_expected_scenarios_remediate_when_api_responses_are_complete(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 

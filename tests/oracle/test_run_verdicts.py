@@ -37,7 +37,7 @@ def break_new_control_plane(world: Simulation) -> None:
     world.change(CP, config="broken")
 
 
-def test_a_second_run_fails_while_the_control_plane_is_down() -> None:
+def test_run_after_a_failed_run_also_fails_while_the_control_plane_is_still_down() -> None:
     world = Simulation(seed=1, timings=LAB)
     break_new_control_plane(world)
     assert run(world).exit is Exit.REFUSED
@@ -56,7 +56,7 @@ def test_a_scale_up_succeeds(before: int, after: int, delay: int) -> None:
 
 
 @pytest.mark.thorough
-def test_workers_run_fails_when_control_plane_breaks() -> None:
+def test_workers_only_run_fails_when_the_control_plane_exceeds_its_budget() -> None:
     world = rolling(WORKERS, workers={WORKERS: 8})
     world.at(10, lambda: break_new_control_plane(world))
     ended = run(world, scope="workers")

@@ -53,7 +53,7 @@ def test_oracle_reports_violation_when_run_has_weaker_settings_than_the_scenario
         ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
     ],
 )
-def test_oracle_reports_violation_when_run_has_a_deliberately_wrong_parameter(
+def test_invariant_checker_reports_a_violation_when_the_run_is_deliberately_misconfigured(
     invariant: str, scenario: Scenario, parameters: dict
 ) -> None:
     assert invariant in Rollout(scenario, **parameters).play()
@@ -78,7 +78,7 @@ def test_next_run_completes_soak_or_health_check_if_run_is_stopped_at_the_last_m
 
 
 @pytest.mark.parametrize(("minutes", "fits"), [(12, False), (20, True)])
-def test_run_is_refused_if_window_is_shorter_than_check_stable_time_plus_one_replacement(
+def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_and_its_health_check(
     minutes: int, fits: bool
 ) -> None:
     """Check that a maintenance window must fit the health check's stable time plus one replacement.

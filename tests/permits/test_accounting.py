@@ -35,7 +35,7 @@ USABLE = {
 
 
 @pytest.mark.parametrize(("entry", "state", "pool"), **cases(USABLE))
-def test_permit_is_usable_only_until_its_target_changes(entry, state, pool):
+def test_permit_becomes_unusable_once_its_machine_or_machine_set_is_changed_or_recreated(entry, state, pool):
     found = accounting.usable_by(entry, make_poll(**state).snapshot)
     assert (found and found.name) == pool
 
@@ -76,7 +76,7 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_operator_override_matches_a_permit_only_for_same_machine_or_same_minimum_replicas(entry, by_hand, expected):
+def test_override_covers_a_permit_only_if_both_allow_the_same_removal(entry, by_hand, expected):
     assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -125,7 +125,7 @@ GOING = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
-def test_expected_removals_follow_permits_and_machine_set_replicas(state, names):
+def test_machines_expected_to_be_removed_are_derived_from_permits_and_machine_set_replicas(state, names):
     poll = make_poll(**state)
     assert [m.name for pool in poll.pools for m in accounting.expected_to_go(poll, pool)] == names
 

@@ -94,7 +94,7 @@ def test_poll_that_changes_no_permit_writes_nothing_to_the_api():
 
 
 @pytest.mark.parametrize(("age", "verdict", "permits"), [(0, WAIT, [CP1]), (1, RELIST, [])])
-def test_permit_is_granted_only_if_preconditions_were_evaluated_for_the_same_poll(age, verdict, permits):
+def test_permit_is_not_granted_on_precondition_results_from_an_earlier_poll(age, verdict, permits):
     step = Step(cp=OLD, preconditions="references")
     poll = step.poll()
     passed = Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
@@ -107,21 +107,21 @@ def test_permit_is_granted_only_after_all_objects_are_listed_again():
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_worker_permit_is_granted_only_after_storing_the_new_machine_set_name_and_relisting():
+def test_worker_permit_is_granted_only_after_the_new_machine_set_is_recorded_and_objects_are_reread():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
-def test_used_worker_permit_clears_stored_machine_set_name_and_logs_start_of_replacement():
+def test_once_a_worker_permit_is_used_the_replacement_is_logged_and_current_sets_is_cleared():
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
     assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
-def test_updating_gate_status_keeps_old_permits_and_works_in_a_stopped_workflow():
+def test_gatekeeper_updates_the_status_and_keeps_existing_permits_after_the_workflow_is_stopped():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
     assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
@@ -136,7 +136,7 @@ def test_machine_updated_in_place_can_be_granted_a_second_permit():
 
 
 @pytest.mark.parametrize("change", [{"cluster": HOLD}, {"cp": "old old+marked old"}])
-def test_permit_is_revoked_even_without_a_full_relist_or_a_working_admission_policy(change):
+def test_permit_is_revoked_even_if_objects_are_cached_and_the_admission_policy_is_missing(change):
     step = Step(cp=OLD, permits=[CP1])
     step.policy = None
     step.put("Lease", NAME)
@@ -162,7 +162,7 @@ OBSTACLES = {
 
 
 @pytest.mark.parametrize(("obstacle", "text"), **cases(OBSTACLES))
-def test_policy_workflow_lease_or_write_problem_withholds_permit(obstacle, text):
+def test_no_permit_if_the_policy_is_missing_the_run_is_stopped_the_lease_is_lost_or_a_write_fails(obstacle, text):
     step = Step(cp=OLD)
     obstacle(step)
     assert_withheld(step.after_poll(), text)
@@ -225,7 +225,7 @@ def test_a_poll_that_ends_the_step_grants_nothing():
     assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
 
 
-def test_needs_attention_lease_is_retried_until_written_and_then_updated_only_on_change():
+def test_lease_that_alerts_the_operator_is_retried_after_an_error_and_rewritten_only_on_change():
     step = Step(memory=HELD_SINCE)
     step.errors["get attention"] = [Unreachable("down")]
     assert (step.after_poll(), step.attention) == (WAIT, None)
@@ -268,7 +268,7 @@ def test_last_known_suspend_state_is_kept_when_the_workflow_cannot_be_read():
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
 
 
-def test_workflow_is_not_read_while_admission_policy_is_missing():
+def test_gatekeeper_does_not_fetch_the_workflow_while_the_admission_policy_is_missing():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
@@ -276,7 +276,7 @@ def test_workflow_is_not_read_while_admission_policy_is_missing():
     assert "get Workflow" not in step.requests
 
 
-def test_waiting_run_revokes_its_permits_and_writes_the_needs_attention_lease():
+def test_waiting_run_revokes_its_permits_and_records_since_when_it_has_needed_an_operator():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.edit_gate(current_sets={"w": "w-new"})
     step.keep_closed()
@@ -284,7 +284,7 @@ def test_waiting_run_revokes_its_permits_and_writes_the_needs_attention_lease():
     assert step.events == [PermitChanged(NOON, False, "MachineSet", "w-old", 2)]
 
 
-def test_waiting_run_stores_replacement_records_and_keeps_obsolete_permits_listed():
+def test_waiting_run_stores_replacement_records_and_does_not_delete_old_permits():
     step = Step(w=OLD, permits=[permit("cp-0")])
     step.keep_closed(w="old+deleting old old")
     assert (step.gate.permits, step.gate.run) == ((permit("cp-0"),), "argo/run")
@@ -301,7 +301,7 @@ def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
 
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
-def test_waiting_run_makes_no_request_without_the_lease_or_the_rollout_permit_object(has_lease):
+def test_waiting_run_sends_no_api_request_if_it_lacks_the_lease_or_the_rollout_permit_is_missing(has_lease):
     step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
@@ -309,7 +309,7 @@ def test_waiting_run_makes_no_request_without_the_lease_or_the_rollout_permit_ob
     assert step.requests == []
 
 
-def test_end_of_step_revokes_permits_and_clears_the_needs_attention_lease():
+def test_finishing_step_revokes_its_permits_and_clears_the_needs_attention_alert():
     step = Step(cp=OLD, memory=HELD_SINCE)
     step.after_poll()
     step.policy = None
@@ -318,7 +318,7 @@ def test_end_of_step_revokes_permits_and_clears_the_needs_attention_lease():
     assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_suspending_the_run_stores_replacement_records_and_keeps_the_needs_attention_lease():
+def test_suspending_a_run_saves_its_replacement_records_and_keeps_its_operator_alert_timer():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")

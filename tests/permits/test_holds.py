@@ -156,7 +156,7 @@ TEMPLATES = {
 
 
 @pytest.mark.parametrize(("pool", "state", "expected"), **cases(TEMPLATES))
-def test_no_permit_for_workers_whose_template_changed_during_the_run(pool, state, expected):
+def test_workers_get_no_permit_if_their_machine_template_changed_during_the_run(pool, state, expected):
     check(pool, state, expected)
 
 
@@ -268,10 +268,10 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_each_blocking_rule_applies_depending_on_health_of_the_machine_to_be_removed(state, rule, held, kind):
+def test_health_of_the_machine_to_be_removed_determines_which_rules_withhold_its_permit(state, rule, held, kind):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)
 
 
-def test_configured_hooks_limit_replacements_to_one_at_a_time_even_with_a_larger_budget():
+def test_with_hooks_only_one_machine_is_replaced_at_a_time_even_if_the_budget_allows_more():
     state = {"w": "old old old old", "hooks": '{"": {"afterMachine": ["purge"]}}'} | TWO
     check("w", state, ("scale-down", "allow 1 at a time"))

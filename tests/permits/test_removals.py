@@ -27,13 +27,13 @@ def test_removal_is_classified_as_healthy_degraded_broken_or_lossless_by_machine
     assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
-def test_only_removing_a_healthy_machine_costs_availability_and_unavailable_ones_are_repairs():
+def test_removing_a_healthy_machine_costs_availability_and_removing_an_unavailable_one_is_a_repair():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
     assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
 
 
-def test_a_removal_is_named_after_its_machines_or_its_machine_set():
+def test_removal_is_displayed_as_its_machine_name_or_else_as_an_unfilled_replica_of_its_machine_set():
     assert str(Removal(permit("w-old", 2), (machine_of(make_poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
     assert str(Removal(permit("w-old", 2), (), Loss.NOTHING)) == "an unfilled replica of MachineSet w-old"
 
@@ -103,6 +103,6 @@ def test_available_machines_are_removed_from_oldest_machine_set_and_unavailable_
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_ready_replica_count_stored_in_a_permit_never_exceeds_the_observed_ready_machines(reported, expected):
+def test_permit_uses_the_lower_of_the_reported_ready_replicas_and_the_machines_seen_ready(reported, expected):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
     assert entry.ready == expected

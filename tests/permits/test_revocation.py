@@ -55,7 +55,7 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
-def test_permits_are_revoked_only_by_lease_holder_granting_run_or_successor_of_a_dead_run(holder, run, gate, writes):
+def test_run_revokes_permits_only_if_it_holds_the_lease_or_granted_them_or_their_run_is_dead(holder, run, gate, writes):
     api = with_a_permit(run, **gate)
     api.start("other")
     api.put("Lease", NAME, spec={"holderIdentity": holder})
@@ -104,7 +104,7 @@ def test_revocation_fails_without_retry_when_the_lease_is_malformed():
 
 
 @pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
-def test_end_of_step_stores_replacement_records_unless_they_were_edited_meanwhile(stored, names):
+def test_step_stores_its_replacement_records_at_exit_unless_someone_else_has_changed_them(stored, names):
     api = with_a_permit()
     if stored == "never-written":
         api.edit_gate(records=Records())
@@ -117,7 +117,7 @@ def test_end_of_step_stores_replacement_records_unless_they_were_edited_meanwhil
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_writing_the_needs_attention_lease_is_retried_only_after_a_transient_error(error, settled):
+def test_write_to_the_lease_that_triggers_the_attention_alert_is_retried_only_after_a_transient_error(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

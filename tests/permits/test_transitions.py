@@ -17,7 +17,7 @@ def times(permits):
     return [(each.name, each.granted_at, each.revoked_at) for each in permits]
 
 
-def test_revoking_skips_permits_to_keep_and_preserves_earlier_revocation_times():
+def test_revoking_spares_the_permits_to_keep_and_does_not_restamp_already_revoked_ones():
     after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
     assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
 
@@ -44,7 +44,7 @@ def test_granting_prunes_expired_and_obsolete_permits(before, expected):
     assert times(granted(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
-def test_granting_a_permit_asserts_that_the_poll_listed_all_objects():
+def test_granting_a_permit_raises_assertion_error_unless_all_objects_were_freshly_listed():
     with pytest.raises(AssertionError, match="fresh lists"):
         granted(make_poll(cp=OLD, whole=False), [CP1])
 

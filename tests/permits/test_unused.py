@@ -62,7 +62,7 @@ CAUSES = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(CAUSES))
-def test_unused_permit_is_explained_as_back_off_error_or_unknown(state, expected):
+def test_message_attributes_an_unused_permit_to_back_off_or_an_error_or_an_unknown_cause(state, expected):
     found = list(unused_permits(make_poll(**state)))
     assert [each.rule for each in found] == ([expected[0]] if expected else [])
     for each in found:
@@ -95,7 +95,7 @@ def test_unused_permit_message_suggests_a_controller_log_command_for_every_provi
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
-def test_sync_period_does_not_change_how_long_a_controller_may_take_to_use_its_permit(period):
+def test_timeout_is_postponed_for_17_minutes_of_controller_back_off_whatever_the_sync_period(period):
     waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 

@@ -113,7 +113,7 @@ def test_plan_warns_that_refusal_is_provisional_while_a_machines_status_is_stale
     assert "warning A run would poll again before refusing: some machines are not reported yet" in text
 
 
-def test_lease_of_unknown_holder_makes_plan_infeasible() -> None:
+def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     simulation = world("healthy")
     lease = {"metadata": {"name": lease_name("homelab"), "namespace": "default"}, "spec": {"holderIdentity": "me"}}
     simulation.create(LEASE, "default", {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", **lease})
@@ -149,7 +149,7 @@ def test_unhealthy_cluster_is_reported_once_and_is_infeasible() -> None:
     ],
     ids=["next", "open", "none"],
 )
-def test_reports_whether_rollout_fits_maintenance_window(windows: str, expected: str) -> None:
+def test_plan_reports_whether_the_rollout_fits_in_the_maintenance_window(windows: str, expected: str) -> None:
     """Check whether `plan` reports that a rollout of about 50 minutes, starting at 00:45, fits the
     maintenance window.
     """

@@ -39,7 +39,7 @@ def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(mi
         ({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True),
     ],
 )
-def test_deadline_of_applied_template_takes_precedence_over_config(
+def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_config_file(
     applied: Object | None, configured: str, expected: bool
 ) -> None:
     """Check that `plan` prefers the installed WorkflowTemplate's deadline to the configured one, for a first rollout of

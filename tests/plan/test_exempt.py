@@ -48,7 +48,7 @@ def test_verify_accepts_the_strategy_and_size_of_an_exempt_pool(
 
 
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["enforce", "watch"])
-def test_verify_reports_on_delete_workers_as_warning_in_enforce_mode_and_error_in_watch_mode(
+def test_verify_warns_of_the_ondelete_worker_strategy_in_enforce_mode_and_rejects_it_in_watch_mode(
     tmp_path: Path, text: str, level: str
 ) -> None:
     found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, pools)
@@ -69,7 +69,7 @@ def test_exempt_pool_may_change_in_the_same_commit_as_another_pool_in_watch_mode
     assert any(each.rule == "parallel-deployments" for each in found) == parallel
 
 
-def test_a_commit_of_an_exempt_pool_is_feasible_and_not_held(tmp_path: Path) -> None:
+def test_plan_reports_a_change_to_an_exempt_pool_as_feasible_and_not_held_by_the_gate(tmp_path: Path) -> None:
     text = with_template(GATED.replace(*SURGE), WORKERS)
     files = change(tmp_path, text, newer("workers", text=text))
     offline = of_files(files)
@@ -84,7 +84,7 @@ def test_a_commit_of_an_exempt_pool_is_feasible_and_not_held(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
-def test_nonzero_max_surge_makes_plan_refuse_a_commit_only_if_no_other_pool_changes(
+def test_pool_with_nonzero_max_surge_is_an_error_if_only_it_changes_and_otherwise_a_warning(
     tmp_path: Path, others: bool, level: str, code: int
 ) -> None:
     text = GATED.replace(*SURGE)

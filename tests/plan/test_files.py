@@ -75,7 +75,7 @@ def test_changed_patch_is_reported_by_location_without_content(tmp_path: Path) -
         ("configPatches", "[{op: remove, path: /b}, {op: add, path: /a, value: {a: 2}}]"),
     ],
 )
-def test_changed_patch_is_identified_by_index(field: str, patches: str, tmp_path: Path) -> None:
+def test_plan_identifies_a_changed_talos_patch_only_by_its_list_index(field: str, patches: str, tmp_path: Path) -> None:
     """Check that a changed Talos patch is identified only by its list index, without even the keys inside it."""
     two = TALOS.replace("}", f", {field}: {patches}}}")
     committed(written(tmp_path, KUSTOMIZED | edited((TALOS, two))))
@@ -163,7 +163,9 @@ def test_kustomize_build_failure_is_an_error(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_minor_upgrade_requires_argo_cd_health_override(tmp_path: Path) -> None:
+def test_plan_objects_to_a_minor_upgrade_without_a_custom_argo_cd_machine_deployment_health_check(
+    tmp_path: Path,
+) -> None:
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])
     committed(written(tmp_path, KUSTOMIZED | newer("storage", "v1.36.0") | {"argocd/cm.yaml": "a: 1\n"}))
     found = read(str(written(tmp_path, both)), "HEAD")

@@ -60,7 +60,9 @@ def test_worker_order_is_uncertain_with_two_old_machine_sets() -> None:
 
 
 @pytest.mark.parametrize(("lab", "moment"), [("kubeadm", "workers-deleting"), ("talos", "control-plane-deleting")])
-def test_predicted_first_machine_matches_recorded_real_controllers(lab: str, moment: str) -> None:
+def test_machine_predicted_to_be_replaced_first_is_the_one_that_the_real_controllers_deleted(
+    lab: str, moment: str
+) -> None:
     seen = make_poll(lab, moment)
     (gone,) = (machine for machine in seen.machines if machine.deleting_since)
     of_pool = next(each for each in seen.pools if each.name == gone.pool)

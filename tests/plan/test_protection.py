@@ -54,7 +54,7 @@ ONE_LESS, TWO_LESS = (CLUSTER.replace("replicas: 4", f"replicas: {left}") for le
     ],
     ids=["rename", "off", "exempt", "with-cluster", "one", "two", "budget", "control-plane"],
 )
-def test_plan_reports_pool_deletion_or_large_scale_down_in_a_commit_as_rejected_by_protect(
+def test_plan_reports_that_protect_would_reject_a_pool_deletion_or_a_large_scale_down(
     tmp_path: Path, after: str, keys: dict[str, object], pools: list[str]
 ) -> None:
     found = of_files(commit(tmp_path, after + gate(**keys), CLUSTER + gate(**keys)))
@@ -95,7 +95,7 @@ def test_protect_setting_of_the_live_cluster_takes_precedence_over_the_one_in_gi
         ("homelab-web", 0, True, False),
     ],
 )
-def test_protect_compares_requested_size_with_the_live_machine_count_and_honours_overrides(
+def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_is_overridden(
     name: str, remaining: int, opened: bool, expected: bool
 ) -> None:
     snapshot = reader(Person(cluster="homelab", workers={"homelab-web-x7k2p": 4}, enforce=True)).poll().poll.snapshot

@@ -167,7 +167,7 @@ UNREAD: dict[str, tuple[Manifests, Manifests, str]] = {
 
 
 @pytest.mark.parametrize("case", UNREAD)
-def test_a_change_that_cannot_be_evaluated_is_named(case: str, tmp_path: Path) -> None:
+def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) -> None:
     before, after, name = UNREAD[case]
     found = of_files(compare(tmp_path, before, after))
     assert ([each.removeprefix(f"{tmp_path}/") for each in found.unread], found.clusters) == ([name], ())
@@ -175,7 +175,7 @@ def test_a_change_that_cannot_be_evaluated_is_named(case: str, tmp_path: Path) -
 
 
 @pytest.mark.parametrize("case", sorted(UNREAD.keys() - {"not-yaml"}))
-def test_unsupported_manifests_are_not_reported_as_unevaluated_if_commit_leaves_them_unchanged(
+def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_unchanged(
     case: str, tmp_path: Path
 ) -> None:
     assert compare(tmp_path, UNREAD[case][0], {"other.yaml": "a: 1\n"}).unread.popitem()[1] == []

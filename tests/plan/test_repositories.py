@@ -102,7 +102,7 @@ def test_autoscaled_pool_is_checked_for_max_surge_even_with_zero_or_absent_repli
     assert errors(commit(tmp_path, newer("workers", text=before)["lab/all.yaml"], before)) == {"max-surge"}
 
 
-def test_nonzero_max_surge_of_an_empty_pool_is_only_a_warning_and_does_not_refuse_a_run(tmp_path: Path) -> None:
+def test_nonzero_max_surge_is_only_a_warning_for_a_pool_with_zero_replicas(tmp_path: Path) -> None:
     assert levels(tmp_path, {"all.yaml": EMPTY}, "max-surge") == ["warning"]
     assert [any(strategy_of(replace(BLANK_POOL, replicas=number))) for number in (0, 1)] == [False, True]
 
@@ -136,7 +136,9 @@ def test_changed_machine_without_a_pool_is_reported_as_a_change_that_cannot_be_e
         ("cp1 cp2 cp3", "cp1 cp4 cp5", 3),
     ],
 )
-def test_a_deleted_machine_without_a_pool_is_counted(before: str, after: str, code: int, tmp_path: Path) -> None:
+def test_plan_counts_the_deletion_of_a_standalone_machine_manifest(
+    before: str, after: str, code: int, tmp_path: Path
+) -> None:
     found = of_files(commit(tmp_path, machines(*after.split()), machines(*before.split())))
     assert (deleted(found), found.exit) == (dict.fromkeys(set(before.split()) - set(after.split()), 1), code)
 
@@ -192,7 +194,9 @@ INPUTS = {
 
 
 @pytest.mark.parametrize("case", INPUTS)
-def test_change_to_any_input_of_an_external_helm_chart_is_reported_as_not_evaluated(case: str, tmp_path: Path) -> None:
+def test_change_to_the_values_or_version_of_an_external_helm_chart_is_reported_as_not_evaluated(
+    case: str, tmp_path: Path
+) -> None:
     before = INPUTS[case]
     assert of_files(compare(tmp_path, before, {"other.yaml": "a: 1\n"})).unread == ()
     for after in ({path: text.replace(*UPGRADE) for path, text in before.items()}, before | {"by.yaml": ""}):

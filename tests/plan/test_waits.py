@@ -62,7 +62,7 @@ def test_maintenance_window_must_be_longer_than_the_health_checks_stable_time(
 
 
 @pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
-def test_health_check_of_a_pool_shortens_the_window_only_if_that_pool_rolls_out(
+def test_slow_health_check_makes_the_window_too_short_only_if_its_own_pool_rolls_out(
     pool: str, code: int, tmp_path: Path
 ) -> None:
     cluster = {"workers": [POOL | {"name": "homelab-storage", "checks": [SLOW]}]}

@@ -14,7 +14,7 @@ def granted(folder, keys: str) -> set[tuple]:
     return {(name, rule) for name, _, rules, _ in grants(load(written(folder, site=keys))) for rule in rules}
 
 
-def test_without_preconditions_key_run_checks_no_references_and_gets_no_rbac_for_templates(tmp_path):
+def test_config_without_preconditions_enables_none_and_grants_no_access_to_templates_or_secrets(tmp_path):
     parameters = received(build(load(written(tmp_path, site=ENFORCE))))
     assert (parameters.preconditions, parameters.waive) == ("", ())
     rules = repr(granted(tmp_path, ENFORCE))

@@ -112,7 +112,9 @@ def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Outco
     ]
 
 
-def test_pods_are_listed_once_for_all_pools_and_each_affected_broken_machine_is_reported(workload: Source) -> None:
+def test_pdb_precondition_lists_pods_once_and_reports_every_blocked_machine_even_if_it_is_not_ready(
+    workload: Source,
+) -> None:
     found = evaluated(workload, old("cp-1"), old("w-1"), old("w-2"), old("w-3", ready=Ready.FALSE))
     assert [(each.name, each.status, each.machine) for each in found] == [
         ("apps/db", Status.FAILED, name) for name in ("cp-1", "w-1", "w-3")
@@ -154,7 +156,9 @@ def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
     assert (found.status, "no result within 0s" in found.text) == (Status.UNKNOWN, True)
 
 
-def test_result_is_unknown_when_workload_kubeconfig_is_missing_or_overprivileged(workload: Source) -> None:
+def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or_not_read_only(
+    workload: Source,
+) -> None:
     workload.may = {("delete", "pods")}
     assert [each.status for each in evaluated(workload, old("w-1"))] == UNKNOWN
     workload.may, workload.secrets = set(), {}

@@ -104,7 +104,7 @@ def test_a_redirect_loop_ends(server: Faulty) -> None:
     assert (statuses(metal3(f"{server.url}/os")), len(server.seen)) == ([UNKNOWN], REDIRECTS + 1)
 
 
-def test_a_url_with_a_login_is_not_requested(server: Faulty) -> None:
+def test_image_url_that_contains_credentials_is_not_requested(server: Faulty) -> None:
     url = server.url.replace("//", f"//user:{SECRET}@")
     assert (statuses(metal3(url)), server.seen) == ([SKIPPED], [])
     server.script = [reply(302, Location=url)]
@@ -177,7 +177,7 @@ def test_all_lookups_share_one_deadline(server: Faulty, monkeypatch: pytest.Monk
     assert "/sum" not in [each.path for each in server.seen]
 
 
-def test_a_waived_image_is_not_requested(server: Faulty) -> None:
+def test_image_is_not_looked_up_if_its_precondition_is_waived(server: Faulty) -> None:
     assert (statuses(metal3(f"{server.url}/os"), waive="missing-image/*/os"), server.seen) == ([SKIPPED], [])
 
 

@@ -53,7 +53,7 @@ def test_rbac_allows_listing_sidero_environments_only_if_images_precondition_is_
 
 
 @pytest.mark.parametrize(("applied", "expected"), [(False, []), (True, [("argo", "reader")])])
-def test_plan_reads_kubeconfig_secret_only_if_its_settings_are_already_applied_to_the_cluster(
+def test_plan_reads_the_kubeconfig_secret_only_if_the_installed_workflow_template_names_it(
     applied: bool, expected: list
 ) -> None:
     read = []

@@ -64,7 +64,7 @@ def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
     return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITIONS.keys(), bool(lab.grants[before:])
 
 
-def test_plan_and_run_both_report_a_missing_template_alongside_a_refused_downgrade():
+def test_plan_and_run_each_report_both_problems_if_a_commit_has_a_downgrade_and_a_missing_template():
     lab = Live()
     MISTAKES["downgrade"](lab)
     lab.misspell("w")

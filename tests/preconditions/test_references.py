@@ -219,12 +219,12 @@ def test_malformed_template_gives_unknown_result_without_revealing_its_content(l
 @pytest.mark.parametrize(
     ("waive", "expected"), [("missing-template", []), ("missing-template,missing-secret", ["cp-1"])]
 )
-def test_references_check_that_errors_withholds_permits_until_all_its_rules_are_waived(lab, waive, expected):
+def test_error_in_the_references_probe_blocks_permits_unless_every_rule_of_that_probe_is_waived(lab, waive, expected):
     lab.spec(BOOTSTRAP, "workers-2").update(MALFORMED["files"])
     assert permitted(lab.probed(waive=waive)) == expected
 
 
-def test_secret_of_several_pools_and_keys_is_read_once(lab):
+def test_secret_is_read_only_once_even_if_several_pools_refer_to_several_of_its_keys(lab):
     lab.kcp["spec"]["kubeadmConfigSpec"].update(FILE)
     lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in DATA_KEYS)))
     lab.secrets[lab.home, "vault"] = DATA_KEYS

@@ -138,13 +138,13 @@ UNDO = {
 
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
-def test_control_plane_upgrade_can_be_reverted_until_its_last_replacement_has_joined(states, expected):
+def test_control_plane_upgrade_can_be_reverted_only_until_the_last_new_machine_has_a_node(states, expected):
     poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
     assert reasons(poll) == expected
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
-def test_upgrade_of_a_cluster_without_workers_can_be_undone_until_the_last_replacement_has_joined(joined, expected):
+def test_cluster_without_workers_may_revert_an_upgrade_until_its_last_new_machine_has_a_node(joined, expected):
     poll = versioned("36 36 36 > 35")
     *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     machines = (*others, last if joined else replace(last, node=""))
@@ -152,11 +152,11 @@ def test_upgrade_of_a_cluster_without_workers_can_be_undone_until_the_last_repla
     assert reasons(replace(poll, snapshot=snapshot)) == expected
 
 
-def test_machine_that_has_not_joined_does_not_allow_a_downgrade_by_two_minor_versions():
+def test_downgrade_by_two_minor_versions_is_refused_even_if_a_machine_has_not_joined_yet():
     assert "downgrade" in reasons(versioned("36 > 34", "34", states={"cp": "old old old+hostless"}))
 
 
-def test_run_is_not_refused_when_control_plane_has_already_skipped_a_minor_version():
+def test_run_may_continue_an_upgrade_that_skips_a_minor_version_if_it_has_already_begun():
     assert reasons(versioned("37", "35 > 37")) == []
 
 
@@ -260,7 +260,7 @@ HELD = {
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
 @pytest.mark.parametrize(("outcome", "workers", "held"), **cases(HELD))
-def test_failed_precondition_blocks_all_healthy_machines_but_only_broken_ones_that_it_affects(
+def test_failed_precondition_blocks_every_healthy_machine_but_a_broken_one_only_if_it_is_affected(
     outcome, workers, held, status
 ):
     assert permitted(probed(w=workers, x=OLD)) == ["w-old"]
@@ -276,7 +276,7 @@ def test_failed_precondition_of_a_worker_pool_also_blocks_the_control_plane(rule
 
 
 @pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
-def test_broken_control_plane_machine_is_blocked_only_by_its_own_pools_failed_precondition(pool, expected):
+def test_failed_precondition_blocks_a_control_plane_repair_only_if_it_concerns_the_control_plane(pool, expected):
     assert permitted(probed(failed(pool), cp="old+broken old old", w=OLD)) == expected
 
 
@@ -328,7 +328,7 @@ IGNORED = {
 
 @pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
 @pytest.mark.parametrize("state", **cases(IGNORED))
-def test_failed_precondition_of_a_pool_that_the_run_does_not_replace_blocks_no_permit(state, rule):
+def test_failed_precondition_blocks_no_permit_if_the_run_replaces_no_machine_in_that_pool(state, rule):
     poll = probed(failed("x", rule), cp=OLD, **state)
     assert (permitted(poll), reasons(poll)) == (["cp-1"], [])
 
@@ -366,7 +366,7 @@ WAIVERS = {
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
 @pytest.mark.parametrize(("waive", "covered"), WAIVERS.items())
-def test_waiver_covers_its_rule_and_name_only(waive, covered, status):
+def test_waiver_applies_only_to_the_precondition_rule_and_the_object_that_it_names(waive, covered, status):
     poll = probed(failed("w", "host-power", "server-3", status=status), w=OLD, waive=waive)
     assert permitted(poll) == (["w-old"] if covered else [])
     assert reasons(poll) == (["host-power"] if status is Status.FAILED and not covered else [])
@@ -387,7 +387,7 @@ VERSION_FAILURES = {
 
 
 @pytest.mark.parametrize(("rule", "pools"), VERSION_FAILURES.items(), ids=list(VERSION_FAILURES))
-def test_version_failure_is_lifted_by_the_waiver_in_its_message(rule, pools):
+def test_failed_version_precondition_can_be_waived_with_the_waiver_that_its_message_suggests(rule, pools):
     (only,) = reasons_not_to_start(versioned(*pools))
     (printed,) = re.findall(rf"{rule}/\S+", only.text)
     for waive in (rule, printed):
@@ -407,7 +407,7 @@ def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(
     assert ("not checked" in hold.text, "the cause of thing" in hold.text) == (True, True)
 
 
-def test_failure_is_not_reported_as_not_checked():
+def test_failed_precondition_is_not_listed_among_those_that_could_not_be_checked():
     poll = probed(failed("w"), w=OLD)
     assert ("not checked" in hold_of(poll, "w").text, list(not_checked(poll))) == (False, [])
 

@@ -204,7 +204,7 @@ def test_start_and_before_machine_hooks_run_only_once_the_missing_template_exist
     assert (lab.order[:2], lab.calls[0].started >= 600) == ([(START, ""), (BEFORE, "w-1")], True)
 
 
-def test_before_hook_waits_for_a_template_that_was_deleted_during_a_soak():
+def test_before_machine_hook_waits_until_a_machine_template_deleted_during_the_soak_is_recreated():
     lab = ProbingWithHooks("w", workers={"w": 2})
     lab.on_ready("w-3", lab.delete_template, "metal-1", delay=SOAK / 2)
     lab.at(1500, lambda: lab.create_template("metal-1"))
@@ -212,7 +212,7 @@ def test_before_hook_waits_for_a_template_that_was_deleted_during_a_soak():
     assert [each.started >= 1500 for each in lab.called(BEFORE)] == [False, True]
 
 
-def test_no_hook_runs_for_a_version_jump():
+def test_no_hook_runs_if_the_upgrade_is_refused_for_skipping_a_minor_version():
     lab = ProbingWithHooks()
     upgrade(lab, "v1.37.0")
     lab.run().refused("minor-skip")
@@ -294,7 +294,7 @@ def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
 # Watch mode
 
 
-def test_watch_mode_fails_for_a_version_jump_and_prints_the_pause_commands():
+def test_watch_mode_run_fails_and_prints_pause_commands_if_the_upgrade_skips_a_minor_version():
     lab = Probing(enforce=False)
     lab.change("cp", version="v1.37.0")
     result = lab.start(enforce="false").step("preflight")
@@ -308,7 +308,7 @@ def test_watch_mode_does_not_check_that_referenced_templates_exist():
     assert (lab.run(enforce="false").exit, lab.reads) == (0, {})
 
 
-def test_watch_mode_follows_a_minor_upgrade_whose_workers_arrive_one_sync_wave_earlier():
+def test_watch_mode_reports_no_version_skew_if_workers_get_the_new_version_one_sync_wave_earlier():
     lab = Probing("w", enforce=False)
     lab.at(8, lambda: lab.change("w", version="v1.36.0"))
     lab.at(14, lambda: lab.change("cp", version="v1.36.0"))

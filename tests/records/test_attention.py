@@ -37,13 +37,13 @@ def held(minutes: float | None, *waits: Wait) -> Poll:
         ([SOAK], False, None, None),
     ],
 )
-def test_alert_timer_starts_continues_or_resets_depending_on_what_the_run_waits_for(
+def test_alert_timer_starts_only_for_waits_that_may_need_an_operator(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
 
 
-def test_soak_time_that_keeps_restarting_starts_the_alert_timer() -> None:
+def test_soak_that_keeps_restarting_counts_as_a_wait_that_may_need_an_operator() -> None:
     assert held_since(soaking(), [SOAK], moving=True) == NOON
 
 
@@ -61,7 +61,7 @@ def stabilizing(seconds: float) -> Wait:
         ([SOAK], False, None, None),
     ],
 )
-def test_time_at_which_health_checks_were_first_expected_to_be_stable_is_remembered(
+def test_run_keeps_its_first_estimate_of_when_the_health_checks_will_be_stable(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
@@ -78,13 +78,13 @@ def test_time_at_which_health_checks_were_first_expected_to_be_stable_is_remembe
         (Wait("window", "", until=after(6)), NOON, None),
     ],
 )
-def test_health_check_whose_stable_period_has_restarted_starts_the_alert_timer(
+def test_operator_alert_timer_starts_if_a_health_check_becomes_stable_later_than_first_expected(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
     assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
 
 
-def test_soak_counts_as_restarted_only_if_its_replacement_is_overdue() -> None:
+def test_soak_time_is_reported_as_running_late_only_if_the_machine_replacement_is_overdue() -> None:
     assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
 
 
@@ -97,7 +97,7 @@ def test_granting_the_awaited_approval_resets_the_alert_timer(rule: str, approve
     assert held_since(poll, [STABILIZING], moving=False) == since
 
 
-def test_machine_that_must_be_deleted_manually_starts_the_alert_timer() -> None:
+def test_machine_that_needs_a_manual_delete_starts_the_countdown_to_alerting_an_operator() -> None:
     never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
     assert held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
 
@@ -128,5 +128,5 @@ def test_reminder_is_due_after_55_minutes_then_daily(minutes: int | None, left: 
     assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
 
 
-def test_running_hooks_start_the_alert_timer() -> None:
+def test_time_spent_waiting_for_hooks_counts_toward_the_needs_attention_alert() -> None:
     assert held_since(make_poll(memory=in_round("w-1")), [], moving=True) == NOON

@@ -74,7 +74,7 @@ def test_surplus_worker_does_not_count_against_the_budget_while_it_starts_or_has
     [([*ROLLING, old("cp-1")], True), ([], True), (ROLLING, False), ([failed("w-1", 60), W_2, W_3], False)],
     ids=["later", "idle", "next", "unavailable"],
 )
-def test_pool_with_nonzero_max_surge_is_ignored_until_it_is_the_only_one_with_work_left(
+def test_pool_with_nonzero_max_surge_does_not_block_the_run_until_it_is_the_last_pool_to_roll_out(
     machines: list[Machine], parked: bool
 ) -> None:
     surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
@@ -82,7 +82,7 @@ def test_pool_with_nonzero_max_surge_is_ignored_until_it_is_the_only_one_with_wo
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
-def test_largest_machine_count_seen_is_stored_for_an_unsupported_control_plane_kind(
+def test_run_remembers_the_largest_size_it_has_seen_of_an_unsupported_control_plane(
     unsupported: str, before: int, size: int
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)

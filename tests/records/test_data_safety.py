@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_machine_without_data_or_broken_machine_may_skip_pool_order_window_and_approval(
+def test_removal_of_a_broken_or_dataless_machine_may_skip_the_pool_order_window_and_approval(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -144,7 +144,7 @@ def test_health_checks_of_another_pool_apply_while_that_pool_has_an_unfinished_r
         ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
     ],
 )
-def test_health_checks_stable_period_restarts_when_a_machine_leaves_arrives_or_recovers(
+def test_health_check_must_pass_for_its_full_period_again_after_a_machine_leaves_joins_or_recovers(
     machines: list[Machine], stored: list[Replacement], left: int | None
 ) -> None:
     poll = make_poll(*machines, records=stored, checks={CEPH: passing(900)})
@@ -156,7 +156,7 @@ def test_health_checks_stable_period_restarts_when_a_machine_leaves_arrives_or_r
     [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
     ids=["scale-up", "older than the run", "successor", "established"],
 )
-def test_newly_ready_machine_restarts_checks_stable_period_unless_it_scales_up_another_pool(
+def test_check_must_pass_anew_after_a_machine_becomes_ready_unless_it_is_a_scale_up_of_another_pool(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
@@ -164,7 +164,7 @@ def test_newly_ready_machine_restarts_checks_stable_period_unless_it_scales_up_a
     assert any(health_checks(poll, CP_POOL, removal(CP_2))) is restarts
 
 
-def test_failing_check_blocks_replacing_a_broken_machine_and_alerts_with_the_override_command() -> None:
+def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_override_command() -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, checks={CEPH: FAILING})
     (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
@@ -190,7 +190,7 @@ def test_failing_check_blocks_replacing_a_broken_machine_and_alerts_with_the_ove
         (Loss.DEGRADED, {}, ["check ceph does not pass"]),
     ],
 )
-def test_failing_check_is_skipped_only_for_a_broken_machine_with_no_other_replacement_pending(
+def test_failing_check_is_ignored_only_to_replace_a_broken_machine_while_no_other_one_is_missing(
     loss: Loss, facts: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -198,7 +198,7 @@ def test_failing_check_is_skipped_only_for_a_broken_machine_with_no_other_replac
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
-def test_deadlock_between_failing_check_and_missing_worker_suggests_override_or_revert() -> None:
+def test_override_or_revert_is_suggested_if_upgrade_is_deadlocked_by_missing_worker_and_failing_check() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
@@ -210,7 +210,7 @@ def test_deadlock_between_failing_check_and_missing_worker_suggests_override_or_
 @pytest.mark.parametrize(
     ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
 )
-def test_deadlock_is_reported_only_for_control_plane_with_missing_worker_and_failing_check(
+def test_failing_check_is_a_deadlock_only_if_it_holds_the_control_plane_while_a_worker_is_missing(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
@@ -237,7 +237,7 @@ def test_deadlock_is_reported_only_for_control_plane_with_missing_worker_and_fai
         ),
     ],
 )
-def test_workers_that_cannot_be_created_or_replaced_during_control_plane_upgrade_are_counted(
+def test_run_counts_the_workers_that_cannot_be_created_or_replaced_until_the_control_plane_is_upgraded(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)
@@ -259,7 +259,7 @@ def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
-def test_removing_a_replacement_waits_for_its_after_machine_hooks_only_if_its_node_is_ready(
+def test_removal_of_a_new_machine_waits_for_pending_after_machine_hooks_only_if_its_node_is_ready(
     node: Ready, count: int
 ) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]

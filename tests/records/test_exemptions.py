@@ -22,7 +22,7 @@ def applied(seen: Snapshot, **settings: object) -> Snapshot:
     return result
 
 
-def test_exempt_control_plane_stays_in_the_snapshot_and_need_not_support_the_gate() -> None:
+def test_exempt_control_plane_is_still_monitored_and_need_not_be_covered_by_the_admission_policy() -> None:
     seen = snapshot(pools=(pool(CP, ungated="too old"), WORKER_POOL))
     assert applied(seen, exempt=CP_KEY) == snapshot(pools=(pool(CP, exempt=True), WORKER_POOL))
 

@@ -118,7 +118,9 @@ def test_replacement_waits_for_soak_and_checks_only_once_the_new_machine_is_avai
         ({"pools": (CP_POOL, pool(WORKERS, min_ready=timedelta(seconds=30)))}, 3630),
     ],
 )
-def test_replacement_is_overdue_after_progress_timeout_plus_its_waits(facts: dict[str, Any], limit: int) -> None:
+def test_replacement_is_overdue_after_the_progress_timeout_plus_its_soak_check_or_min_ready_time(
+    facts: dict[str, Any], limit: int
+) -> None:
     polls = (make_poll(W_2, machine("w-1", created_at=ago(age)), **facts) for age in (limit, limit + 1))
     assert [has_overrun(poll, succeeded("w-0", "w-1")) for poll in polls] == [False, True]
 
@@ -148,7 +150,7 @@ def test_soak_time_or_health_check_configured_for_one_pool_applies_only_to_that_
         ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
     ],
 )
-def test_unfinished_replacement_blocks_other_removals_depending_on_scope_and_machine_health(
+def test_unfinished_replacement_blocks_other_removals_except_in_cases_such_as_a_control_plane_repair(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
     poll = make_poll(*machines, records=[stored], **facts)
@@ -160,7 +162,7 @@ def test_unfinished_replacement_blocks_other_removals_depending_on_scope_and_mac
 @pytest.mark.parametrize(
     ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
 )
-def test_outdated_new_worker_that_was_never_ready_waits_for_the_control_plane_upgrade(
+def test_replacement_waits_for_the_control_plane_if_its_new_worker_is_outdated_and_was_never_ready(
     outdated: str, was_ready: bool, awaits: bool
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]

@@ -43,7 +43,7 @@ UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
-def test_stored_machine_list_entry_has_the_name_and_the_deleting_or_updating_state(one: Machine, entry: str) -> None:
+def test_machine_is_recorded_by_its_name_with_a_suffix_if_it_is_deleting_or_updating(one: Machine, entry: str) -> None:
     assert (entry_of(one), name_in(entry)) == (entry, one.name)
 
 
@@ -58,18 +58,18 @@ def test_stored_machine_list_entry_has_the_name_and_the_deleting_or_updating_sta
         ("a@updating", "a@20260101T120000", ["a"]),
     ],
 )
-def test_comparing_stored_machine_lists_reports_each_removed_or_updated_machine_once(
+def test_each_removed_or_updated_machine_is_detected_once_by_comparing_with_the_previous_machine_list(
     before: str, now: str, names: list[str]
 ) -> None:
     assert departures(frozenset(before.split()), frozenset(now.split())) == names
 
 
-def test_stored_machine_list_of_a_pool_omits_machines_without_a_host() -> None:
+def test_machine_without_a_host_is_not_recorded_as_a_member_of_its_pool() -> None:
     group = Group(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
     assert (group.roster, group.staying) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
 
 
-def test_deleted_pools_with_stored_records_are_still_tracked_unless_they_are_exempt() -> None:
+def test_run_keeps_tracking_the_replacements_of_a_deleted_pool_unless_it_is_exempt_from_the_gate() -> None:
     workers = replace(WORKER_POOL, deleting=True)
     stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
     assert list(groups(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
@@ -81,7 +81,7 @@ def test_deleted_pools_with_stored_records_are_still_tracked_unless_they_are_exe
 
 
 @pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
-def test_unsupported_control_plane_size_comes_from_cluster_status_or_else_from_the_run_state(
+def test_size_of_a_control_plane_of_unsupported_kind_is_read_from_the_cluster_or_else_the_run_state(
     reported: int | None, replicas: int
 ) -> None:
     poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
@@ -98,7 +98,7 @@ def test_unsupported_control_plane_size_comes_from_cluster_status_or_else_from_t
         (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
     ],
 )
-def test_replacement_must_be_stable_to_count_but_only_ready_in_an_unsupported_control_plane(
+def test_new_machine_is_available_once_stable_or_once_ready_if_its_control_plane_is_unsupported(
     successor: Machine, expected: bool
 ) -> None:
     assert is_back(successor, make_poll()) is expected
@@ -164,20 +164,20 @@ def created(name: str, seconds: float) -> Machine:
         pytest.param([created("w-1", 10), created("cp-1", 60)], {"permits": [permit("w-0")]}, [], id="restored"),
     ],
 )
-def test_replacement_records_are_inferred_from_machines_and_permits(
+def test_replacements_in_progress_are_inferred_from_machines_and_permits_if_no_machine_list_is_stored(
     machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert inferred_in(make_poll(*machines, **facts)) == expected
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_outdated_workers_imply_new_control_plane_machine_is_a_replacement(pools: Any) -> None:
+def test_new_control_plane_machine_counts_as_a_replacement_if_older_workers_are_outdated(pools: Any) -> None:
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
     assert inferred_in(poll, CP_KEY) == [successor("cp-1")]
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_new_machine_is_inferred_to_be_a_replacement_only_if_a_later_pool_is_outdated(
+def test_new_machine_is_assumed_to_be_a_replacement_only_if_a_pool_later_in_the_order_is_outdated(
     order: str, expected: list[Replacement]
 ) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
@@ -185,5 +185,5 @@ def test_new_machine_is_inferred_to_be_a_replacement_only_if_a_later_pool_is_out
     assert inferred_in(poll) == expected
 
 
-def test_inferred_record_for_a_missing_control_plane_machine_is_named_control_plane_replica_1() -> None:
+def test_missing_control_plane_machine_gets_a_replacement_record_with_a_placeholder_name() -> None:
     assert [each.name for each in inferred_in(make_poll(old("cp-2"), CP_3), CP_KEY)] == ["control-plane-replica-1"]

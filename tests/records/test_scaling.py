@@ -19,7 +19,7 @@ from tests.records.builders import W_2, W_3, make_poll
         ([deleting("w-1"), W_2, W_3, starting("w-4"), starting("w-5")], ["w-1", "w-4"], 1),
     ],
 )
-def test_scale_up_counts_new_and_uncreated_machines_as_scaling(
+def test_machines_that_a_scale_up_adds_are_attributed_to_it_even_before_they_are_created(
     machines: list[Machine], scaling: list[str], uncreated: int
 ) -> None:
     workers = pool(WORKERS, replicas=5)
@@ -43,7 +43,7 @@ def test_missing_machines_of_a_pool_being_deleted_are_attributed_to_scaling_not_
     assert budgets(poll)[-1].uncreated == uncreated
 
 
-def test_control_plane_run_counts_missing_workers_in_a_separate_budget() -> None:
+def test_control_plane_run_counts_missing_workers_against_the_workers_budget() -> None:
     counts = other_budget(make_poll(W_2, W_3, scope="control-plane"))
     assert counts is not None
     assert (counts.label, counts.missing) == ("workers", 1)

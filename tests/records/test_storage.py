@@ -61,7 +61,7 @@ def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None
     assert parse_records({}) == Records()
 
 
-def test_replacement_record_with_unrecognized_cause_is_parsed_with_the_cause_inferred() -> None:
+def test_unknown_cause_in_a_stored_replacement_record_is_read_as_the_value_inferred() -> None:
     assert parse_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
 
 
@@ -85,9 +85,9 @@ def test_a_record_without_a_required_field_is_malformed(missing: str, message: s
         (opened("w-0", scale_down=True), "the removal of w-0"),
     ],
 )
-def test_record_description_names_replacement_update_or_removal(record: Replacement, text: str) -> None:
+def test_record_is_described_as_a_replacement_an_in_place_update_or_a_removal(record: Replacement, text: str) -> None:
     assert str(record) == text
 
 
-def test_replacement_records_scope_is_derived_from_its_pool() -> None:
+def test_pool_of_a_replacement_record_determines_whether_its_scope_is_control_plane_or_workers() -> None:
     assert (opened("cp-1").scope, opened("w-1").scope) == (CP, WORKERS)

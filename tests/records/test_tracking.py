@@ -52,7 +52,7 @@ def test_watch_mode_keeps_no_replacement_records() -> None:
     assert tracked(make_poll(W_2, W_3, records=[vacant()], enforce=False)) == Records()
 
 
-def test_machine_lists_are_stored_for_existing_pools_and_unsupported_control_plane_only() -> None:
+def test_poll_stores_the_machine_names_of_each_pool_and_drops_those_of_deleted_pools() -> None:
     poll = make_poll(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
     roster = {key: frozenset(text.split()) for key, text in {**BEFORE, "workers/idle": ""}.items()}
     assert tracked(poll) == Records((), roster, "uid-homelab")
@@ -92,13 +92,13 @@ def test_machine_lists_are_stored_for_existing_pools_and_unsupported_control_pla
     ],
     ids=["deleted", "gone", "permitted", "stored permit", "again", "in place", "in place and down", "successor"],
 )
-def test_machine_removal_or_in_place_update_creates_or_continues_a_replacement_record(
+def test_removing_or_updating_a_machine_creates_a_replacement_record_or_updates_the_existing_one(
     machines: list[Machine], stored: dict[str, Any], expected: Replacement
 ) -> None:
     assert only(make_poll(*machines, roster=BEFORE, **stored)) == expected
 
 
-def test_updating_machine_that_loses_its_update_condition_is_recorded_as_its_own_replacement() -> None:
+def test_machine_whose_in_place_update_status_disappears_is_tracked_as_a_newly_replaced_machine() -> None:
     record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
     assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
 
@@ -135,7 +135,7 @@ def test_scale_up_creates_no_replacement_record() -> None:
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
-def test_replacement_records_are_inferred_only_if_neither_machine_list_nor_records_are_stored(
+def test_replacements_are_inferred_from_the_cluster_only_if_no_records_or_machine_names_are_stored(
     stored: list[Replacement], name: str
 ) -> None:
     record = only(make_poll(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
@@ -178,7 +178,7 @@ def test_recreated_cluster_starts_without_replacement_records(uid: str, entry: s
         (DRAINING, [deleting("w-0"), hostless("w-4", 8001)], "w-4"),
     ],
 )
-def test_removed_machine_is_matched_to_its_replacement_by_creation_time_and_having_a_host(
+def test_creation_time_and_host_assignment_decide_which_new_machine_replaces_a_removed_one(
     stored: Replacement, new: list[Machine], successor: str
 ) -> None:
     record = only(make_poll(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
@@ -186,7 +186,7 @@ def test_removed_machine_is_matched_to_its_replacement_by_creation_time_and_havi
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
-def test_in_undersized_pool_a_new_machine_counts_as_replacement_only_once_the_old_one_is_gone(
+def test_in_a_pool_short_of_machines_a_new_one_counts_as_the_replacement_only_once_the_old_one_is_gone(
     leaving: list[Machine], successor: str
 ) -> None:
     poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
@@ -196,7 +196,7 @@ def test_in_undersized_pool_a_new_machine_counts_as_replacement_only_once_the_ol
 @pytest.mark.parametrize(
     ("replicas", "scale_downs"), [(5, []), (4, ["w-9"]), (3, ["w-6", "w-9"]), (2, ["w-6", "w-7", "w-9"])]
 )
-def test_new_machine_is_matched_to_latest_removal_and_earliest_removals_count_as_scale_downs(
+def test_after_a_scale_down_the_new_machine_replaces_the_last_removed_and_the_first_stay_unreplaced(
     replicas: int, scale_downs: list[str]
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
@@ -270,7 +270,7 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
-def test_new_machine_counts_as_never_ready_only_if_observations_rule_out_that_it_was_ready(
+def test_new_machine_counts_as_never_ready_only_if_it_cannot_have_been_ready_between_polls(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
@@ -279,13 +279,13 @@ def test_new_machine_counts_as_never_ready_only_if_observations_rule_out_that_it
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_after_a_failed_poll_a_new_machine_no_longer_counts_as_never_having_been_ready() -> None:
+def test_new_machine_loses_its_never_ready_mark_after_a_failed_poll_because_it_may_have_been_ready() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_no_machine_counts_as_never_ready_if_there_is_no_replacement_or_it_has_been_ready(stored: Replacement) -> None:
+def test_never_ready_machines_exclude_one_that_is_no_replacement_or_that_was_ready_before(stored: Replacement) -> None:
     assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
@@ -298,7 +298,7 @@ def test_replacement_record_is_unchanged_while_the_new_machines_node_is_unreacha
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_time_a_new_machine_was_last_seen_never_ready_is_frozen_while_its_node_is_unreachable(
+def test_timestamp_of_last_seeing_a_machine_never_ready_is_not_updated_while_its_node_is_unreachable(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))

@@ -39,7 +39,7 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_soak_check_and_approval_waits_depend_on_the_health_of_the_machine_to_be_removed(
+def test_health_of_a_machine_decides_whether_its_removal_waits_for_soak_checks_and_approval(
     loss: Loss, stored: list[object], rules: str
 ) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
@@ -56,7 +56,7 @@ def test_a_suspended_workflow_waits_for_argo_resume() -> None:
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
-def test_waits_to_finish_a_replacement_are_ordered_soak_failing_checks_stabilizing_checks(
+def test_replacement_lists_its_soak_first_then_failing_checks_then_checks_that_are_not_yet_stable(
     key: str, subject: str
 ) -> None:
     poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})
@@ -83,7 +83,7 @@ def test_read_only_cli_shows_the_waits_that_the_run_stored_instead_of_recomputin
         (Loss.NOTHING, True, []),
     ],
 )
-def test_pending_after_machine_hooks_are_awaited_first_and_before_hooks_last(
+def test_removal_waits_for_after_machine_hooks_then_soak_then_checks_then_before_rollout_hooks(
     loss: Loss, pending: bool, phases: list[str]
 ) -> None:
     stored = [replace(RECORD, pending=(Departure("w-0"),))] if pending else []

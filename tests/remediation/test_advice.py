@@ -73,7 +73,7 @@ def test_machine_counts_as_stuck_after_30_minutes_without_progress_or_a_remediat
     assert one == (STUCK if found else None)
 
 
-def test_talos_queries_cover_every_machine_that_must_be_healthy() -> None:
+def test_remediation_queries_talos_on_every_machine_whose_health_it_depends_on() -> None:
     """Check that the Talos queries cover every machine that must be healthy.
 
     For a stuck worker that includes the control plane, which is needed to replace it.
@@ -95,7 +95,7 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 
 
 @pytest.mark.parametrize(("minutes", "since"), [(5, -600), (5.1, 0)])
-def test_time_a_machine_has_been_unreachable_restarts_if_not_queried_for_over_five_minutes(
+def test_timer_for_an_unreachable_machine_restarts_after_over_five_minutes_without_a_query(
     minutes: float, since: float
 ) -> None:
     before = memory(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
@@ -125,7 +125,7 @@ PROOFS = {
 
 
 @pytest.mark.parametrize("case", PROOFS)
-def test_outcome_of_reboot_or_delete_is_derived_from_whether_machine_is_gone_or_unreachable(case: str) -> None:
+def test_delete_is_confirmed_once_the_machine_goes_and_reboot_fails_if_it_stays_unreachable(case: str) -> None:
     done, machines, silent, state = PROOFS[case]
     seen = make_poll(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
     assert proof_of(done, seen, Round(NOON, {}, {})) is state

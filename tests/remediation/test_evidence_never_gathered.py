@@ -115,7 +115,7 @@ def deleted_at(bench: Bench) -> list[float]:
     return minutes
 
 
-def test_time_without_address_does_not_count_as_unreachable() -> None:
+def test_machine_does_not_count_as_unreachable_while_it_has_no_address() -> None:
     """Check that a machine that is down from minute 8 but has no address until minute 20 counts as unreachable only
     from minute 20.
     """
@@ -127,7 +127,7 @@ def test_time_without_address_does_not_count_as_unreachable() -> None:
     assert 30 <= minutes[0] <= 32
 
 
-def test_address_lost_between_last_talos_query_and_last_poll_blocks_delete() -> None:
+def test_stuck_machine_is_not_deleted_if_it_loses_its_address_just_after_the_last_talos_query() -> None:
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=True)
     unreachable(bench, NEW["workers"])

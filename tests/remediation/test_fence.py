@@ -76,7 +76,7 @@ def test_progress_timeout_keeps_counting_across_pod_restart() -> None:
 
 
 @pytest.mark.thorough
-def test_restarted_pod_continues_stuck_timer_of_first_pod() -> None:
+def test_pod_restart_does_not_reset_the_time_for_which_a_machine_has_been_stuck() -> None:
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
     killed_at(bench, 30)

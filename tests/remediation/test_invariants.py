@@ -85,7 +85,7 @@ ABOUT_THE_MACHINE: dict[str, tuple[Callable[[Stuck], Stuck], str]] = {
 
 
 @pytest.mark.parametrize(("change", "invariant"), ABOUT_THE_MACHINE.values(), ids=ABOUT_THE_MACHINE)
-def test_each_unsafe_target_or_peer_state_violates_its_invariant(
+def test_final_safety_check_names_the_violated_invariant_for_each_unsafe_state_of_a_machine_or_peer(
     change: Callable[[Stuck], Stuck], invariant: str
 ) -> None:
     facts = change(stuck(WORKERS, Action.REBOOT))
@@ -102,7 +102,7 @@ def test_remediating_in_a_recreated_cluster_of_the_same_name_violates_safety_inv
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
-def test_disabled_action_targeting_the_pods_own_node_or_missing_reason_violates_an_invariant() -> None:
+def test_remediation_violates_an_invariant_if_it_is_disabled_hits_its_own_node_or_has_no_reason() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
     assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
@@ -110,7 +110,7 @@ def test_disabled_action_targeting_the_pods_own_node_or_missing_reason_violates_
     assert broken(stuck(WORKERS, Action.REBOOT), why="") == {"S-16"}
 
 
-def test_missing_machine_violates_healthy_peers_invariant_s1_like_an_unavailable_one() -> None:
+def test_missing_peer_machine_violates_the_invariant_that_all_peers_are_healthy() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     pools = tuple(replace(pool, replicas=4) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools))) == {"S-1"}
@@ -119,7 +119,7 @@ def test_missing_machine_violates_healthy_peers_invariant_s1_like_an_unavailable
 # remediation records
 
 
-def test_remediation_requires_that_it_is_the_only_action_recorded_as_intended_in_the_lease() -> None:
+def test_reboot_is_rejected_unless_it_is_the_only_planned_action_recorded_in_the_lease() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}
@@ -213,7 +213,7 @@ def test_five_member_etcd_allows_remediation_unless_unknown_sixth_member_is_list
         assert broken(facts) == violated
 
 
-def test_quorum_invariant_requires_two_responding_peers() -> None:
+def test_remediating_a_control_plane_machine_requires_two_other_etcd_members_to_respond() -> None:
     """Check that a single responding etcd peer is not enough: in a control plane of two, one vote of one is a majority
     but not a safe quorum.
     """

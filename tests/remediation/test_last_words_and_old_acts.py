@@ -190,14 +190,14 @@ def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: d
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_remediation_record_is_not_pruned_if_recent_unconfirmed_or_of_current_pool_generation(
+def test_remediation_record_is_kept_if_it_is_recent_or_unconfirmed_or_if_its_pool_has_not_changed(
     act: RemediationRecord,
 ) -> None:
     assert kept(act, AWAY)
 
 
 @pytest.mark.thorough
-def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
+def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() -> None:
     """Check that a machine rebooted two days ago is not rebooted again when it hangs after being
     missing from one poll.
     """
@@ -223,6 +223,6 @@ def test_briefly_hidden_machine_is_not_rebooted_a_second_time() -> None:
     assert uid not in world.reboots or not world.reboots[uid]
 
 
-def test_step_that_uses_no_lease_appends_nothing_to_the_status_message() -> None:
+def test_step_without_a_lease_adds_no_remediation_summary_or_warning_to_its_status_message() -> None:
     session, poll = NoLease(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
     assert session.summary_of_acts() == session.finish(poll, Result(Exit.DONE, "done")) == ""

@@ -127,7 +127,7 @@ def test_next_pod_resumes_persisted_run_state() -> None:
     assert Pod(pod.bench).begin() == lasting_part(memory)
 
 
-def test_next_step_resumes_run_state_and_starts_its_own_progress_timer() -> None:
+def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout() -> None:
     pod, memory = first_pod()
     pod.world.advance(60)
     taken = Pod(pod.bench, CONTROL_PLANE).begin()
@@ -247,7 +247,7 @@ def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     assert pod.session.summary_of_acts() == f"; this run did: {mine}, {acts[2]}"
 
 
-def test_lease_renewals_do_not_count_as_polls_for_pruning_records() -> None:
+def test_lease_renewals_do_not_speed_up_dropping_the_remediation_record_of_a_deleted_machine() -> None:
     """Check that Lease renewals do not count towards the three polls over 30 s for which a machine must be absent
     before its remediation record is pruned.
     """
@@ -300,7 +300,7 @@ def test_outcome_is_stored_by_last_step_or_first_failed_step(
     assert finished(Pod(step=step), exit, *pools) == ("", *stored)
 
 
-def test_step_that_never_acquired_lease_retries_when_finishing() -> None:
+def test_step_that_failed_to_acquire_the_lease_tries_again_at_the_end_to_store_its_result() -> None:
     pod = Pod(error=failing(Unreachable("reset"), 10, 0))
     memory = pod.begin()
     pod.world.advance(11)
@@ -310,7 +310,7 @@ def test_step_that_never_acquired_lease_retries_when_finishing() -> None:
     assert kept.exit == 3
 
 
-def test_status_message_reports_failure_to_store_outcome_after_two_minutes() -> None:
+def test_step_retries_storing_its_result_in_the_lease_for_two_minutes_and_then_reports_the_failure() -> None:
     pod, memory = first_pod()
     began = pod.world.engine.seconds
     pod.error = failing(Unreachable("reset"), 600, began)
@@ -376,7 +376,7 @@ def test_forbidden_lease_release_is_not_reported() -> None:
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_report_step_stores_truncated_result_and_omits_exit_code_after_an_internal_error(
+def test_report_step_truncates_the_message_in_the_lease_and_stores_no_exit_code_for_an_internal_error(
     exit: Exit, kept: int | None
 ) -> None:
     pod, _ = first_pod()
@@ -389,7 +389,7 @@ def test_report_step_stores_truncated_result_and_omits_exit_code_after_an_intern
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_run_failed_by_replica_change_blocks_the_next_run_only_if_the_budget_was_violated(
+def test_run_that_fails_because_replicas_changed_blocks_the_next_only_if_too_many_machines_were_down(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
     """Check that a run that failed because `replicas` changed records no pool generations, so the next run needs no
@@ -415,7 +415,7 @@ def test_lease_deleted_before_pod_acquires_it_is_not_recreated() -> None:
     assert pod.world.find("Lease", LEASE_NAME) is None
 
 
-def test_lease_keeps_an_earlier_runs_failure_that_concerned_other_pools() -> None:
+def test_lease_keeps_the_record_of_an_earlier_failed_run_if_that_run_rolled_out_other_pools() -> None:
     pod, memory = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
     pod.session.fence.write(LeaseState(outcome=bad))

@@ -38,7 +38,7 @@ def run(bench: Bench, door: Lossy) -> Result:
 
 
 @pytest.mark.thorough
-def test_delete_with_lost_response_counts_once_and_is_confirmed_by_uid() -> None:
+def test_delete_whose_response_is_lost_is_not_repeated_and_is_confirmed_by_the_machines_absence() -> None:
     """Check that a delete whose connection is reset after it was applied is confirmed by the
     Machine's absence (F-A3).
     """
@@ -63,7 +63,7 @@ def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
 
 
 @pytest.mark.thorough
-def test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again() -> None:
+def test_machine_delete_is_not_retried_even_if_the_api_server_refused_it() -> None:
     """Check that a delete, once sent, counts as the machine's only one, even if the API server refuses it (S-5)."""
     bench = hanging()
     door = Lossy(bench, Conflict("the resourceVersion in the precondition"), done=False)
@@ -73,7 +73,7 @@ def test_a_delete_that_the_api_server_refuses_counts_and_is_not_sent_again() -> 
 
 
 @pytest.mark.thorough
-def test_machine_change_after_last_poll_defers_action_without_using_budget() -> None:
+def test_remediation_is_postponed_but_not_forfeited_if_the_machine_changed_since_the_last_poll() -> None:
     """Check that a Machine change noticed just before the call defers the remediation action, which is evaluated again
     and then performed (F-A11).
     """

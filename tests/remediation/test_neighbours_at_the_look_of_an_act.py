@@ -82,7 +82,9 @@ def test_machine_that_is_updating_deleting_paused_or_of_unreadable_status_is_not
 
 @EACH
 @IN_SCOPE
-def test_missing_or_starting_replica_blocks_remediation(scope: Scope, action: Action) -> None:
+def test_remediation_is_blocked_while_another_machine_of_the_pool_is_missing_or_starting(
+    scope: Scope, action: Action
+) -> None:
     well = stuck(scope, action)
     last = well.others[-1]
     gone = tuple(m for m in well.snapshot.machines if m.uid != last.uid)
@@ -105,7 +107,7 @@ def test_missing_or_starting_replica_blocks_remediation(scope: Scope, action: Ac
     ],
 )
 @pytest.mark.parametrize("changes", [{"ready": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
-def test_down_control_plane_blocks_worker_remediation_and_the_reverse_only_with_cluster_budget(
+def test_down_control_plane_always_blocks_remediation_but_a_down_worker_only_with_a_shared_budget(
     changes: dict[str, object], scope: Scope, budget: BudgetScope, forbids: bool, action: Action
 ) -> None:
     """Check when an unavailable machine in the other scope blocks remediation.
@@ -127,7 +129,7 @@ def test_down_control_plane_blocks_worker_remediation_and_the_reverse_only_with_
 
 
 @EACH
-def test_peer_within_min_ready_seconds_blocks_remediation(action: Action) -> None:
+def test_remediation_is_blocked_while_another_machine_is_still_within_min_ready_seconds(action: Action) -> None:
     """Check that a peer still within `minReadySeconds` blocks remediation.
 
     Its storage may be rebuilding, and Cluster API removes no other machine in that time either.

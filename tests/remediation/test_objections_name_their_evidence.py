@@ -122,7 +122,7 @@ CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize(("facts", "rule", "words"), CASES.values(), ids=CASES)
-def test_reason_for_withholding_remediation_names_the_rule_the_object_and_the_observation(
+def test_message_that_forbids_remediation_names_the_rule_the_object_and_what_was_observed(
     facts: Callable[[], Stuck], rule: str, words: tuple[str, ...]
 ) -> None:
     found = [each.text for each in facts().objections(rung(Action.REBOOT)) if each.rule == rule]
@@ -140,7 +140,7 @@ def test_objection_reports_machine_count_that_differs_from_replicas(count: int) 
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_remediation_is_withheld_by_the_matching_rule_if_run_state_is_incomplete_or_untrusted() -> None:
+def test_remediation_is_withheld_and_names_the_rule_if_the_runs_observations_are_unreliable() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
@@ -151,7 +151,7 @@ def test_remediation_is_withheld_by_the_matching_rule_if_run_state_is_incomplete
     assert facts.against(first, replace(memory, steady=Streak(after(-600), 2))) == {"R-sight"}
 
 
-def test_delays_after_a_boot_and_after_a_refused_reboot_end_exactly_on_time() -> None:
+def test_reboot_is_allowed_exactly_30_minutes_after_a_boot_or_10_minutes_after_a_refused_reboot() -> None:
     """Check that a reboot is allowed exactly half an hour after a boot (`stuckAfter`), and ten minutes after Talos
     refused one.
     """
@@ -182,23 +182,23 @@ def test_ready_peer_in_talos_booting_stage_does_not_block_remediation() -> None:
     assert (facts.against(rung(Action.REBOOT)), facts.violated(rung(Action.REBOOT))) == (set(), "")
 
 
-def test_available_condition_is_required_only_of_worker_peers() -> None:
+def test_available_condition_of_other_machines_matters_only_when_remediating_a_worker() -> None:
     assert "S-1 " in worker().with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT))
     assert stuck(CP, Action.REBOOT).with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT)) == ""
 
 
 @pytest.mark.parametrize("budget", ["scope", "cluster"])
-def test_control_plane_remediation_needs_talos_responses_from_workers_only_with_cluster_budget(budget: str) -> None:
+def test_control_plane_remediation_needs_workers_to_respond_only_if_the_budget_is_cluster_wide(budget: str) -> None:
     asked = parameters(maxRemediations="3", nodeName="management-1", budgetScope=budget)
     facts = replace(stuck(CP, Action.REBOOT), parameters=asked)
     assert ("S-1 " in facts.violated(rung(Action.REBOOT))) is (budget == "cluster")
 
 
-def test_invariant_check_rejects_target_that_talos_reports_ready() -> None:
+def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_ready() -> None:
     assert "S-10" in told(worker(), 0, ready=True).violated(rung(Action.REBOOT))
 
 
-def test_permission_denied_answer_blocks_delete_after_long_unreachability() -> None:
+def test_long_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
     facts = worker().with_answer(0, Unanswered(NoAnswer.DENIED, "10.0.1.1: denied"))
     memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
     assert facts.against(rung(Action.DELETE), memory) == {"R-silence"}

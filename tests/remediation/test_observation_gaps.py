@@ -18,7 +18,7 @@ def killed(bench: Bench) -> Bench:
 
 
 @pytest.mark.parametrize("minutes", [6, 180])
-def test_machine_repaired_between_pods_is_not_deleted_for_earlier_unreachability(minutes: float) -> None:
+def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_for_its_earlier_outage(minutes: float) -> None:
     """Check that 27 minutes of unreachability before the pod died do not count once the machine has recovered.
 
     An operator reboots it as the next pod starts.
@@ -42,7 +42,7 @@ def test_machine_repaired_between_pods_is_not_deleted_for_earlier_unreachability
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_machine_repaired_between_pods_is_not_deleted_for_earlier_failed_reboot() -> None:
+def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_when_it_briefly_fails_again() -> None:
     bench = Bench().roll()
     world = bench.simulation
     hang_at_birth(bench, NAME, heals=False)

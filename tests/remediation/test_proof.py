@@ -64,7 +64,9 @@ def test_no_rule_forbids_remediating_a_stuck_worker_in_an_otherwise_healthy_clus
     ],
     ids=["another-down", "another-deleting", "one-missing", "one-too-many"],
 )
-def test_down_deleting_missing_or_surplus_peer_blocks_remediation(machines: tuple[Machine, ...], rule: str) -> None:
+def test_remediation_is_blocked_if_another_machine_is_down_deleting_missing_or_surplus(
+    machines: tuple[Machine, ...], rule: str
+) -> None:
     assert rules(snapshot(*machines)) == {rule}
 
 

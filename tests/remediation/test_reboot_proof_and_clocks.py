@@ -57,12 +57,12 @@ def test_clock_change_that_puts_boot_time_after_request_does_not_confirm_reboot(
 
 
 @pytest.mark.parametrize("recorded", [int(BEFORE.timestamp()), int(BEFORE.timestamp()) + 1, 0])
-def test_merely_different_boot_time_does_not_confirm_reboot(recorded: int) -> None:
+def test_changed_boot_time_does_not_confirm_a_reboot_if_it_is_earlier_than_the_request(recorded: int) -> None:
     assert proof(60, BEFORE, done=act(boot_time=recorded)) is not State.PROVEN
 
 
 @pytest.mark.parametrize("ago", [60, 300, 3_600])
-def test_boot_before_request_does_not_confirm_reboot(ago: int) -> None:
+def test_boot_that_happened_before_the_reboot_request_does_not_confirm_the_reboot(ago: int) -> None:
     """Check that a boot between the last query and the reboot request, which the machine did on its own, does not
     confirm the reboot.
     """
@@ -77,7 +77,7 @@ def test_boot_after_request_confirms_reboot(booted: float) -> None:
 
 @pytest.mark.parametrize("booted", [310, 900, 7_200])
 @pytest.mark.parametrize("state", [State.SENT, State.UNKNOWN])
-def test_late_boot_after_long_unreachability_confirms_reboot(booted: float, state: State) -> None:
+def test_reboot_is_confirmed_even_if_the_machine_boots_long_after_the_request(booted: float, state: State) -> None:
     assert proof(booted + 60, after(booted), done=act(state=state)) is State.PROVEN
 
 
@@ -89,7 +89,7 @@ def test_missing_talos_answer_does_not_confirm_reboot(why: NoAnswer | None) -> N
 
 
 @pytest.mark.parametrize("hostname", ["node-w-2", "somebody-else"])
-def test_boot_of_another_machine_does_not_confirm_reboot(hostname: str) -> None:
+def test_reboot_is_not_confirmed_by_another_freshly_booted_host_at_the_machines_address(hostname: str) -> None:
     """Check that a reboot is not confirmed by the response of another host that has taken over the machine's addresses
     (F-F5).
     """

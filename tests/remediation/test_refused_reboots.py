@@ -67,7 +67,7 @@ def test_a_refused_reboot_costs_no_budget(refused: int) -> None:
     assert min(apart(requests)) >= 10
 
 
-def test_refused_reboots_are_remembered_across_pod_restarts() -> None:
+def test_retry_limit_and_delay_for_reboots_that_talos_refused_survive_pod_restarts() -> None:
     """Check that a refused reboot is still tried three times, ten minutes apart, if the pod is killed after each of the
     first two refusals.
     """
@@ -117,7 +117,7 @@ LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
 
 
 @pytest.mark.parametrize("state", State)
-def test_only_refused_action_does_not_use_remediation_budget(state: State) -> None:
+def test_every_action_counts_against_the_remediation_budget_unless_it_was_refused(state: State) -> None:
     assert bool(spent(LeaseState(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
 
 

@@ -57,7 +57,7 @@ def test_remediation_never_deletes_an_outdated_worker(ledger: LeaseState) -> Non
     assert "it is outdated (version v1.35.0, wanted v1.35.1)" in found.text
 
 
-def test_remediation_deletes_without_reboot_only_a_machine_unreachable_for_30_minutes() -> None:
+def test_reboot_is_skipped_in_favour_of_delete_only_after_the_machine_is_unreachable_for_30_minutes() -> None:
     half_an_hour = timedelta(minutes=30)
     assert next_for(down("w-1"), LeaseState(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
     found = next_for(down("w-1"), LeaseState(), silent=half_an_hour)
@@ -119,7 +119,7 @@ def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
     assert isinstance(next_for(old("cp-1"), done(old("cp-1")), {**etcd, "uid-cp-3": SILENT}), Finding)
 
 
-def test_remaining_etcd_members_are_also_matched_by_talos_host_name() -> None:
+def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs() -> None:
     """Check that a peer whose Node name matches no etcd member is matched by the host name that Talos reports."""
     others = (replace(OTHERS[0], node="ip-10-0-0-2"), OTHERS[1])
     members = tuple(Member(n, f"node-cp-{n}", False, (f"https://10.0.0.{n}:2380",)) for n in (2, 3))
@@ -132,7 +132,7 @@ def test_remaining_etcd_members_are_also_matched_by_talos_host_name() -> None:
         assert isinstance(found, expected)
 
 
-def test_talos_response_is_attributed_to_machine_without_node_unless_it_has_a_peers_host_name() -> None:
+def test_machine_without_a_node_accepts_a_talos_response_unless_the_hostname_is_another_machines() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -169,7 +169,7 @@ def test_stuck_timer_counts_from_the_machines_latest_progress_failure_or_remedia
     assert since(seen=replace(target, ready_since=None)) == NOON, "nobody knows since when"
 
 
-def test_unconfirmed_action_blocks_further_remediation() -> None:
+def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -> None:
     """Check that an unconfirmed reboot or delete, even of another machine, blocks further remediation, because its
     result determines what is safe.
     """

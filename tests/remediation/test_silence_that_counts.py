@@ -72,7 +72,9 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
-def test_unreachable_timer_restarts_after_answer_or_skipped_query(between: Answer | Unanswered | None) -> None:
+def test_time_unreachable_is_reset_when_the_machine_answers_or_is_not_queried(
+    between: Answer | Unanswered | None,
+) -> None:
     memory = RunState(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
         memory = note_answers(memory, rounds(after(second), told), (STUCK, *OTHERS), after(second))
@@ -91,7 +93,9 @@ def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
 
 
 @pytest.mark.parametrize(("answering", "counts"), [(2, False), (3, True)])
-def test_unreachable_time_counts_only_while_most_peers_answer(answering: int, counts: bool) -> None:
+def test_machine_counts_as_unreachable_only_while_most_other_machines_can_be_reached(
+    answering: int, counts: bool
+) -> None:
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
@@ -118,7 +122,9 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
 
 
 @pytest.mark.parametrize("others", [OTHERS, ()], ids=["all-are-silent", "nobody-else-was-asked"])
-def test_time_when_no_machine_answers_does_not_count_as_unreachable(others: tuple[Machine, ...]) -> None:
+def test_stuck_machine_does_not_count_as_unreachable_while_no_other_machine_answers_either(
+    others: tuple[Machine, ...],
+) -> None:
     """Check that an hour in which no machine answered does not count as the stuck machine being unreachable.
 
     The pod's own network was down, and that machine may just be one query behind the others.
@@ -134,7 +140,7 @@ def test_time_when_no_machine_answers_does_not_count_as_unreachable(others: tupl
 
 
 @pytest.mark.parametrize(("silent_for", "forbidden"), [(None, True), (0, True), (1799, True), (1800, False)])
-def test_delete_after_reboot_needs_a_talos_response_or_30_minutes_without_any(
+def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_of_silence(
     silent_for: int | None, forbidden: bool
 ) -> None:
     """Check that a briefly unreachable machine is not deleted.

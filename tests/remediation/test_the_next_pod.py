@@ -66,11 +66,11 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     return found
 
 
-def test_machine_with_stale_status_keeps_the_state_seen_by_the_previous_pod_for_a_minute() -> None:
+def test_restarted_pod_uses_the_last_known_state_of_a_machine_with_stale_status_for_one_minute() -> None:
     assert exits(machine("w-1"), stale("w-1"), 400, 460, 461) == [None, None, Exit.REFUSED]
 
 
-def test_stale_machine_counts_as_down_at_once_if_it_was_down_is_new_or_run_state_was_lost() -> None:
+def test_machine_with_stale_status_counts_as_down_after_a_pod_restart_unless_known_to_have_been_up() -> None:
     assert exits(down("w-1"), stale("w-1"), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-4", created_at=after(1)), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-1"), 400, forgetful=True) == [Exit.REFUSED]

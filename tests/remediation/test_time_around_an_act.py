@@ -54,7 +54,7 @@ def test_remediation_restarts_progress_timeout_and_persists_it() -> None:
     assert f"our reboot of {STUCK}" in kept[0], "with the outcome of the act: the pod may be gone a moment later"
 
 
-def test_time_while_process_was_frozen_does_not_count_towards_delete() -> None:
+def test_time_during_which_the_step_was_frozen_does_not_shorten_the_wait_before_deleting_a_machine() -> None:
     """Check that ten minutes in which the process is frozen, between its decision and the final Talos queries, do not
     count as time unreachable (F-C4).
     """

@@ -83,7 +83,9 @@ CHANGES: dict[str, tuple[Callable[[Simulation], object], str]] = {
 
 
 @pytest.mark.parametrize(("lever", "why"), CHANGES.values(), ids=CHANGES)
-def test_change_after_decision_defers_remediation_with_reason(lever: Callable[[Simulation], object], why: str) -> None:
+def test_remediation_is_deferred_with_a_reason_if_the_cluster_changes_just_before_the_action(
+    lever: Callable[[Simulation], object], why: str
+) -> None:
     bench = bench_of("workers", heals=True)
     run(bench, lever)
     said = [line for line in bench.text.splitlines() if f"Machine {STUCK} is stuck, remediation deferred: " in line]
@@ -146,7 +148,9 @@ def test_no_reboot_is_sent_when_intent_cannot_be_recorded() -> None:
     assert says(bench.text, "not be recorded", "[R-withheld]")
 
 
-def test_violated_invariant_aborts_run_and_removes_intent_record(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_violated_safety_invariant_aborts_the_run_and_removes_the_planned_reboot_from_the_lease(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     def violated(*_: object) -> None:
         raise Violated("reboot would violate S-2")
 

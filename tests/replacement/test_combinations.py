@@ -12,7 +12,7 @@ pytestmark = pytest.mark.thorough
 
 
 @pytest.mark.parametrize(("pool", "error"), [("w", Conflict), ("cp", Unreachable)])
-def test_replacement_that_was_ready_between_runs_does_not_skip_checks_after_a_failed_write(pool, error):
+def test_new_machine_that_was_ready_between_runs_waits_for_checks_even_if_a_permit_write_fails(pool, error):
     lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
     lab.check(lambda: healthy[0])
     lab.plan(successor, ready=60)
@@ -71,7 +71,7 @@ def test_scale_up_machine_that_is_ready_first_is_not_mistaken_for_the_slower_rep
     assert lab.granted_at("w-2") >= lab.available_at("w-4") + SOAK - 1
 
 
-def test_restored_worker_without_node_reference_does_not_skip_checks():
+def test_worker_that_lost_its_node_ref_in_a_backup_restore_is_not_removed_while_a_check_fails():
     lab = Lab("w", workers={"w": 2})
     lab.run().succeeded()
     lab.advance(HOUR)
@@ -97,7 +97,7 @@ def test_replacement_created_between_runs_still_soaks_after_a_restore_from_backu
 
 
 @pytest.mark.parametrize(("pool", "fault"), [("cp", faults.not_ready), ("w", faults.pressure)])
-def test_replacement_outdated_by_a_revert_does_not_skip_its_soak_by_becoming_unavailable(pool, fault):
+def test_new_machine_that_is_reverted_and_then_becomes_unavailable_is_not_removed_during_its_soak(pool, fault):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
     lab.stop_run()
@@ -109,7 +109,7 @@ def test_replacement_outdated_by_a_revert_does_not_skip_its_soak_by_becoming_una
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_budget_of_two_blocks_removing_two_machines_while_another_replacement_is_unfinished():
+def test_with_a_budget_of_two_no_more_than_two_replacements_are_ever_unfinished_at_once():
     lab = Lab("a", "b", workers={"a": 2, "b": 3})
     lab.scale("b", 2)
     lab.advance(5)
@@ -134,7 +134,7 @@ def test_operator_is_alerted_when_a_flapping_machine_keeps_restarting_its_soak()
     assert (lab.removed, len(lab.urgent), lab.alerting) == (["w-1"], 1, True)
 
 
-def test_override_made_obsolete_by_revert_does_not_hold_later_rollout():
+def test_unused_gate_override_for_a_reverted_commit_does_not_block_a_later_rollout():
     lab = Lab("w")
     lab.check()
     lab.back_off()

@@ -25,7 +25,7 @@ def blip(lab, name, seconds=10):
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
 )
-def test_failed_replacement_that_was_in_service_between_runs_does_not_skip_health_checks(pool, how, node_seen):
+def test_failed_new_machine_is_not_removed_while_a_check_fails_if_it_was_in_service_between_runs(pool, how, node_seen):
     lab, new = Lab(), f"{pool}-4"
     lab.change(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
     lab.advance(3)
@@ -57,7 +57,7 @@ def test_failed_replacement_that_was_in_service_between_runs_does_not_skip_healt
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_failed_replacement_that_was_ready_during_management_api_outage_does_not_skip_checks(pool, seconds):
+def test_checks_still_block_removing_a_failed_new_machine_that_may_have_been_ready_during_an_api_outage(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -72,7 +72,7 @@ def test_failed_replacement_that_was_ready_during_management_api_outage_does_not
     assert new not in lab.permitted
 
 
-def test_reboot_of_a_recent_replacement_in_another_pool_restarts_the_checks_stable_period():
+def test_health_check_must_be_stable_again_after_a_new_machine_in_another_pool_reboots():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
     nudge = lab.nudge
@@ -88,7 +88,7 @@ def test_reboot_of_a_recent_replacement_in_another_pool_restarts_the_checks_stab
     assert lab.removed == ["a-1"]
 
 
-def test_worker_pool_rolling_out_under_an_override_blocks_control_plane_if_a_check_applies():
+def test_with_a_health_check_the_control_plane_waits_for_workers_that_roll_out_under_an_override():
     lab = Lab("w")
     lab.back_off()
     lab.commit("cp")
@@ -158,7 +158,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_degraded_worker_during_upgrade_with_cluster_wide_budget_is_reported_as_a_deadlock():
+def test_upgrade_reports_a_deadlock_if_a_degraded_worker_uses_up_the_budget_shared_by_all_pools():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -214,7 +214,7 @@ def test_run_whose_soak_keeps_restarting_releases_its_place_in_the_fleet_queue()
     assert run.suspensions
 
 
-def test_run_advises_raising_replicas_when_an_earlier_surge_left_an_extra_machine_with_a_host():
+def test_run_suggests_raising_replicas_if_an_earlier_max_surge_left_an_extra_provisioned_machine():
     lab = Lab()
     lab.servers.add("w")
     lab.change("w", config="x", max_surge=1, max_unavailable=0)

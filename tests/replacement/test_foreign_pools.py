@@ -33,7 +33,7 @@ def test_exempt_pool_with_max_surge_rolls_out_without_permits_or_replacement_rec
     assert (lab.permitted, lab.most_records, run.logged("unpermitted")) == (["metal-1", "metal-2"], 1, "")
 
 
-def test_replacement_in_an_exempt_pool_does_not_hold_the_others():
+def test_replacement_in_an_exempt_pool_does_not_delay_permits_for_other_pools():
     lab = with_cloud_pool("metal")
     lab.at(10, lambda: lab.commit("cloud"))
     lab.check(lambda: lab.seconds >= 100)
@@ -73,7 +73,7 @@ def test_refusal_of_a_pool_with_max_surge_suggests_exempting_it():
 
 
 @pytest.mark.thorough
-def test_pool_with_max_surge_and_a_gate_override_does_not_block_the_other_pools():
+def test_pool_with_nonzero_max_surge_does_not_block_other_pools_if_its_gate_is_manually_opened():
     lab = with_cloud_pool(exempt=False)
     permits.override(lab, "MachineDeployment/cloud")
     lab.commit("cloud", "metal")
@@ -99,7 +99,7 @@ def test_workers_roll_out_after_an_exempt_control_plane_with_max_surge_has_finis
     assert (lab.permitted, lab.removed) == (["w-1"], ["cp-1", "cp-2", "cp-3", "w-1"])
 
 
-def test_missing_replica_of_unsupported_control_plane_holds_workers():
+def test_workers_wait_while_a_control_plane_of_an_unsupported_kind_is_missing_a_machine():
     lab = OtherControlPlane("cp", "w", workers={"w": 1})
     lab.on_removal("cp-1", faults.pause, lab, "TalosControlPlane", "cp")
     lab.at(200, lambda: faults.resume(lab, "TalosControlPlane", "cp"))
@@ -121,7 +121,7 @@ def test_workers_wait_for_rollout_of_unsupported_control_plane(change, delay):
     assert (lab.removed, len(lab.grants), lab.urgent) == (["cp-1", "cp-2", "cp-3", "w-1"], 1, [])
 
 
-def test_version_skew_with_idle_unsupported_control_plane_is_refused():
+def test_run_is_refused_if_workers_would_be_newer_than_a_control_plane_of_an_unsupported_kind():
     lab = OtherControlPlane(workers={"w": 1})
     lab.change("w", version=MINOR)
     lab.advance(3)

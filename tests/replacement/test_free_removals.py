@@ -54,7 +54,7 @@ def test_worker_without_a_host_gets_a_permit_while_another_replacement_is_unfini
     assert lab.permitted == ["w-4"]
 
 
-def test_hostless_worker_gets_no_permit_if_controller_would_remove_healthy_worker():
+def test_no_permit_to_remove_a_worker_without_a_host_if_the_controller_would_pick_a_healthy_one():
     lab = with_hostless_worker()
     faults.annotate(lab, "w-2", DELETE_MACHINE)
     lab.run(100, **held(lab, "check"))
@@ -78,7 +78,7 @@ def test_worker_with_a_host_but_no_node_is_replaced_first_once_repair_after_has_
 
 @each_hold
 @pytest.mark.parametrize("status", [(), (gaps.CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
-def test_worker_that_lost_node_reference_waits_for_check_window_and_approval(status, hold):
+def test_removing_a_worker_that_lost_its_node_ref_still_needs_passing_checks_a_window_and_approval(status, hold):
     lab = Lab("w")
     lab.lose_node_reference("w-3")
     gaps.lose(lab, lab.machine("w-3"), *status)
@@ -87,7 +87,7 @@ def test_worker_that_lost_node_reference_waits_for_check_window_and_approval(sta
     assert lab.grants == []
 
 
-def test_restored_worker_with_empty_status_waits_for_failing_check():
+def test_failing_check_blocks_removal_of_a_worker_whose_status_was_lost_in_a_backup_restore():
     """Check that a restored worker with an empty status waits for a failing health check.
 
     Only `spec.providerID` shows that it has a host.
@@ -103,7 +103,7 @@ def test_restored_worker_with_empty_status_waits_for_failing_check():
 
 
 @pytest.mark.parametrize("hold", ["check", "window"])
-def test_control_plane_machine_without_node_waits_for_check_and_window(hold):
+def test_removing_a_control_plane_machine_without_a_node_still_waits_for_health_checks_and_window(hold):
     """Check that a control-plane machine without a Node waits for the health check and window.
 
     The community Talos provider would delete it, although it is a voting etcd member.

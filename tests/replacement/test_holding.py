@@ -58,7 +58,9 @@ def test_workers_wait_for_the_soak_or_check_of_a_control_plane_replacement(wait)
 
 
 @pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
-def test_without_soak_or_check_control_plane_and_workers_overlap_unless_budget_is_cluster_wide(budget_scope, overlaps):
+def test_control_plane_waits_for_a_draining_worker_only_with_a_shared_budget_if_no_soak_or_check_is_set(
+    budget_scope, overlaps
+):
     lab = Lab("w")
     lab.plan("w-1", drain=100)
     lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
@@ -67,7 +69,7 @@ def test_without_soak_or_check_control_plane_and_workers_overlap_unless_budget_i
     assert (lab.machine("w-1") is not None) is overlaps
 
 
-def test_soak_configured_for_an_unchanged_pool_lets_control_plane_and_workers_overlap():
+def test_control_plane_and_workers_roll_out_together_if_only_an_unchanged_pool_has_a_soak_time():
     lab = Lab("a", workers={"a": 2, "b": 1})
     lab.plan("a-1", drain=100)
     lab.on_removal("a-1", lab.after, 10, lab.commit, "cp")
@@ -96,14 +98,14 @@ def test_budget_of_two_is_shared_by_control_plane_and_workers():
     assert lab.permitted == ["w-1", "cp-1"]
 
 
-def test_budget_of_two_does_not_skip_a_failing_check():
+def test_failing_check_blocks_the_second_permit_even_if_two_machines_may_be_down_at_once():
     lab = Lab("w")
     lab.check_fails_after_a_removal()
     lab.run(250, maxConcurrentUnavailable="2")
     assert lab.permitted == ["w-1"]
 
 
-def test_revoked_worker_permit_holds_the_control_plane_for_the_grace_period():
+def test_control_plane_gets_no_permit_during_the_grace_period_after_a_worker_permit_is_revoked():
     lab = Lab("w")
     lab.stall("w")
     lab.on_grant(lab.commit, "cp", delay=10)
@@ -112,7 +114,7 @@ def test_revoked_worker_permit_holds_the_control_plane_for_the_grace_period():
     assert lab.grants[1].at >= lab.grants[0].ended + 39
 
 
-def test_unused_worker_override_holds_the_control_plane():
+def test_control_plane_gets_no_permit_while_an_override_to_remove_a_worker_is_unused():
     lab = Lab("cp", "w")
     lab.stall("w")
     permits.override(lab, f"MachineSet/{lab.machine('w-1').owner.name}", generation=1, floor=2)

@@ -44,7 +44,7 @@ def idle_run(lab: Lab, **parameters: str) -> None:
 
 @both_pools
 @pytest.mark.parametrize("loss", LOSSES)
-def test_soak_is_neither_skipped_nor_restarted_after_a_loss_of_state(pool, loss):
+def test_soak_is_neither_skipped_nor_restarted_after_a_tool_upgrade_or_a_restore_from_backup(pool, loss):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **SOAKING)
     lab.stop_run()
@@ -64,7 +64,7 @@ def test_status_lost_during_the_run_does_not_skip_the_soak(pool):
 
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
 @pytest.mark.parametrize("stage", [{"w-1": {"drain": 100}}, {"w-4": {"ready": 100}}], ids=["draining", "starting"])
-def test_unfinished_worker_replacement_is_inferred_after_state_loss_and_delays_control_plane(stage, loss):
+def test_control_plane_waits_for_an_unfinished_worker_replacement_even_if_its_record_was_lost(stage, loss):
     lab = Lab("w")
     for name, durations in stage.items():
         lab.plan(name, **durations)
@@ -81,7 +81,7 @@ def test_unfinished_worker_replacement_is_inferred_after_state_loss_and_delays_c
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
-def test_last_replacement_of_a_pool_is_inferred_after_state_loss_and_delays_the_next_pool(loss, pool, last):
+def test_next_pool_waits_for_the_last_new_machine_to_soak_even_if_its_record_was_lost(loss, pool, last):
     lab = Lab(pool, "b", workers={"a": 2, "b": 1})
     lab.run(until=lambda: lab.is_ready(last))
     lab.stop_run()
@@ -90,7 +90,7 @@ def test_last_replacement_of_a_pool_is_inferred_after_state_loss_and_delays_the_
     assert 0 <= lab.granted_at("b-1") - lab.available_at(last) - SOAK < 40
 
 
-def test_in_place_update_still_soaks_when_its_record_is_missing_after_upgrading_this_tool():
+def test_machine_updated_in_place_still_soaks_if_an_older_release_left_no_record_of_the_update():
     lab = in_place()
     lab.run(150, **IN_PLACE, **SOAKING)
     lab.stop_run()
@@ -99,7 +99,7 @@ def test_in_place_update_still_soaks_when_its_record_is_missing_after_upgrading_
     assert lab.grants[1].at >= lab.available_at("cp-1") + SOAK
 
 
-def test_unused_permit_granted_by_an_older_release_leads_to_a_replacement_record():
+def test_replacement_is_recorded_even_if_its_permit_was_granted_by_an_older_release():
     lab = Lab("w")
     lab.stall("w")
     lab.drop_workflow(lab.run(10, scope="workers").name)
@@ -137,7 +137,7 @@ def test_machine_removed_between_runs_is_detected_and_its_replacement_soaks(pool
     assert 0 <= lab.grants[0].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-def test_machine_removed_between_runs_from_an_up_to_date_pool_delays_another_pool():
+def test_worker_deleted_between_runs_delays_the_control_plane_until_its_replacement_has_soaked():
     lab = Lab("cp")
     idle_run(lab)
     faults.delete(lab, "w-2")
@@ -146,7 +146,7 @@ def test_machine_removed_between_runs_from_an_up_to_date_pool_delays_another_poo
     assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
 
 
-def test_one_stable_period_of_a_health_check_finishes_all_inferred_replacements():
+def test_machines_replaced_between_runs_all_share_one_wait_for_the_health_check_to_be_stable():
     lab, seen = Lab("cp"), []
     idle_run(lab)
     for name in ("w-1", "w-2", "w-3"):
@@ -161,7 +161,7 @@ def test_one_stable_period_of_a_health_check_finishes_all_inferred_replacements(
     assert [each["pool"] for each in lab.records] == ["control-plane"]
 
 
-def test_passing_check_does_not_finish_an_inferred_replacement_whose_machine_is_unavailable():
+def test_replacement_begun_between_runs_stays_unfinished_while_its_machine_is_down_even_if_checks_pass():
     lab = Lab("cp")
     idle_run(lab)
     lab.plan("w-4", ready=NEVER)

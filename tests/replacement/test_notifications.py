@@ -70,7 +70,7 @@ def test_alert_is_cleared_when_the_failing_check_passes_or_the_run_is_stopped(en
     assert (seen, lab.alerting) == ([True], False)
 
 
-def test_alert_keeps_the_start_of_the_wait_across_pods():
+def test_time_since_which_a_run_has_needed_an_operator_survives_a_pod_restart():
     lab, seen = failing_check(), []
     lab.at(300, lab.kill_pod)
     for second in (200, 500):
@@ -110,7 +110,7 @@ def test_run_waiting_for_the_delete_machine_annotation_sends_a_notification_with
     assert any("delete-machine" in message.text for message in powered_off_worker().messages)
 
 
-def test_run_waiting_for_the_delete_machine_annotation_raises_the_alert():
+def test_alert_fires_when_a_run_waits_an_hour_for_an_operator_to_set_the_delete_machine_annotation():
     assert powered_off_worker().alerting
 
 
@@ -127,7 +127,7 @@ def test_run_waiting_for_a_check_releases_its_place_in_the_fleet_queue_and_finis
 
 
 @pytest.mark.thorough
-def test_run_that_released_its_fleet_queue_place_keeps_the_alert_and_the_replacement_record():
+def test_blocked_run_keeps_its_alert_and_replacement_record_after_releasing_its_argo_semaphore():
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -139,7 +139,7 @@ def test_run_that_released_its_fleet_queue_place_keeps_the_alert_and_the_replace
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", ["successor", "bystander"])
-def test_run_keeps_its_place_in_the_fleet_queue_while_one_of_its_machines_is_down(down):
+def test_run_keeps_the_fleet_semaphore_while_one_of_its_machines_is_down(down):
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -152,6 +152,6 @@ def test_run_keeps_its_place_in_the_fleet_queue_while_one_of_its_machines_is_dow
 
 
 @pytest.mark.thorough
-def test_run_that_uses_no_fleet_queue_is_not_suspended_by_a_failing_check():
+def test_failing_check_does_not_suspend_a_run_if_there_is_no_limit_on_concurrent_clusters():
     lab = failing_check()
     assert lab.run(2 * HOUR, **RARE_POLLS).suspensions == []

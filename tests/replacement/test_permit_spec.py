@@ -61,7 +61,7 @@ def test_unused_worker_permit_cannot_be_used_to_roll_out_a_newer_commit(commit):
 
 @each_commit
 @pytest.mark.parametrize("lead", [0, 0.3], ids=["controller acts after the write", "controller acts before it"])
-def test_commit_between_the_runs_last_read_and_its_permit_write_removes_no_worker(commit, lead):
+def test_no_worker_is_removed_if_a_commit_lands_just_before_the_run_writes_the_permit(commit, lead):
     lab = approved_worker_rollout()
     lab.request_seconds = 0
 
@@ -85,7 +85,7 @@ def time_of_the_grant() -> float:
 
 
 @pytest.mark.parametrize("requests", range(8))
-def test_commit_during_any_of_the_last_requests_before_a_grant_removes_no_worker(requests):
+def test_commit_that_arrives_just_before_a_permit_is_granted_causes_no_worker_removal(requests):
     lab = approved_worker_rollout()
     lab.at(time_of_the_grant() - 0.15 - 0.3 * requests, lambda: lab.commit("w"))
     lab.runs[0].resume(100)
@@ -103,7 +103,7 @@ def test_permit_left_by_a_lost_pod_cannot_be_used_to_roll_out_a_newer_commit(com
     assert lab.removed == []
 
 
-def test_revoked_permit_still_in_the_admission_cache_cannot_be_used_for_a_newer_commit():
+def test_newer_commit_cannot_use_a_revoked_permit_that_the_api_server_still_has_cached():
     lab = approved_worker_rollout()
     lab.on_grant(setattr, lab.admission, "lag", 20, delay=25)
     lab.on_grant(lab.commit, "w", delay=30)
@@ -120,7 +120,7 @@ def test_name_of_the_new_machine_set_is_stored_only_for_the_pool_that_has_a_perm
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
-def test_new_machine_set_can_be_created_after_the_permit_has_ended(ending):
+def test_new_machine_set_can_be_created_once_the_pools_permit_is_used_or_revoked(ending):
     lab = Lab("w")
     if ending != "spent":
         lab.stall("w")
@@ -185,7 +185,7 @@ def test_control_plane_permit_is_revoked_within_seconds_of_an_unapproved_commit(
     assert lab.grants[2].ended < committed[0] + 10
 
 
-def test_recovery_of_a_broken_worker_does_not_pass_its_permit_to_a_healthy_one():
+def test_permit_for_a_broken_worker_cannot_remove_a_healthy_one_after_the_broken_one_recovers():
     lab = racing("w")
     lab.break_node("w-3")
     lab.stall("w")
@@ -204,7 +204,7 @@ def test_no_healthy_worker_is_removed_if_the_broken_one_recovers_just_before_the
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_unused_permit_is_revoked_instead_of_removing_another_worker_that_fails_meanwhile():
+def test_unused_permit_is_revoked_when_another_worker_fails_so_that_it_cannot_remove_that_worker():
     lab = racing("w")
     lab.stall("w")
     lab.on_grant(faults.not_ready, lab, "w-3", delay=20)
@@ -223,7 +223,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
 
 
 @pytest.mark.parametrize("pod", ["running", "lost"])
-def test_permit_to_drop_an_unfilled_replica_removes_no_worker_once_the_replica_is_filled(pod):
+def test_permit_to_drop_a_replica_that_has_no_machine_cannot_remove_a_worker_after_one_is_created(pod):
     lab = Lab("w")
     lab.nudges = False
     lab.check(lambda: bool(lab.removed), stable_seconds=0)

@@ -52,7 +52,7 @@ def test_degraded_machine_does_not_skip_a_failing_check(pool, degrade):
 
 
 @both_pools
-def test_degraded_machine_does_not_skip_the_window(pool, degrade):
+def test_unavailable_machine_with_a_ready_node_is_not_replaced_outside_the_maintenance_window(pool, degrade):
     lab = Lab(pool)
     degrade(lab, f"{pool}-3")
     run = lab.run(100, windows=CLOSED_WINDOW, **REQUIRED)
@@ -69,7 +69,7 @@ def test_degraded_machine_gets_permit_despite_its_own_unavailability(pool, degra
 
 
 @pytest.mark.thorough
-def test_worker_under_node_pressure_does_not_skip_the_approval_before_the_workers():
+def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_approved():
     lab = Lab("w")
     faults.pressure(lab, "w-3")
     lab.advance(2 * REPAIR)
@@ -81,7 +81,7 @@ def test_worker_under_node_pressure_does_not_skip_the_approval_before_the_worker
 
 @both_pools
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
-def test_node_pressure_after_first_replacement_does_not_skip_check_soak_or_approval(pool, hold):
+def test_machine_under_node_pressure_still_waits_for_the_check_soak_or_approval_of_the_previous_one(pool, hold):
     lab = Lab(pool)
     if hold == "check":
         lab.check_fails_after_a_removal(skip_for_repair=True)
@@ -114,7 +114,7 @@ def test_worker_under_pressure_is_replaced_before_control_plane_under_shared_bud
     assert lab.removed == ["w-3", "cp-1"]
 
 
-def test_no_permit_if_provider_would_not_remove_the_control_plane_machine_under_pressure_next():
+def test_no_permit_is_granted_if_one_machine_is_under_pressure_but_the_provider_would_remove_another():
     lab = Lab("cp")
     faults.pressure(lab, "cp-3")
     run = lab.run(100)

@@ -156,7 +156,7 @@ def test_manually_deleting_the_replacement_record_lets_the_next_machine_skip_the
 
 
 @pytest.mark.parametrize("obstacle", ["failing check", "unavailable successor"])
-def test_manually_deleting_the_replacement_record_skips_neither_a_check_nor_the_budget(obstacle):
+def test_next_permit_still_waits_for_checks_and_budget_after_a_replacement_record_is_deleted(obstacle):
     lab = Lab("w")
     if obstacle == "failing check":
         lab.check_fails_after_a_removal()
@@ -182,7 +182,7 @@ def test_deleting_the_new_machine_continues_the_same_replacement_record(pool, re
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-5") - SOAK < 10
 
 
-def test_lowering_replicas_mid_replacement_makes_it_a_scale_down_that_waits_only_for_checks():
+def test_scale_down_during_a_replacement_skips_the_soak_but_still_waits_for_health_checks():
     lab, seen = Lab("w"), []
     lab.check(lambda: not lab.removed or lab.seconds >= 200)
     lab.on_removal("w-1", lab.scale, "w", 2)
@@ -202,7 +202,7 @@ def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
     assert lab.records == []
 
 
-def test_worker_scale_down_without_a_permit_delays_control_plane_until_checks_are_stable():
+def test_control_plane_permit_waits_for_checks_to_be_stable_again_after_workers_are_scaled_down():
     lab = Lab("cp")
     lab.check(stable_seconds=100)
     lab.at(80, lambda: lab.scale("w", 2))

@@ -19,7 +19,7 @@ def repairs(lab: Lab, **parameters) -> list[str]:
 
 @both_pools
 @pytest.mark.parametrize(("seconds", "broken"), [(560, False), (605, True)])
-def test_machine_is_broken_after_ten_minutes_by_default(pool, seconds, broken):
+def test_machine_counts_as_broken_after_being_not_ready_for_ten_minutes_by_default(pool, seconds, broken):
     lab = Lab(pool)
     faults.not_ready(lab, f"{pool}-1")
     lab.advance(seconds)
@@ -44,7 +44,7 @@ def test_outage_shorter_than_repair_after_triggers_no_repair():
 
 
 @pytest.mark.parametrize("earlier", ["outage", "pressure"])
-def test_time_until_a_machine_counts_as_broken_runs_from_when_its_node_was_last_ready(earlier):
+def test_earlier_outage_or_node_pressure_does_not_make_a_not_ready_machine_count_as_broken_sooner(earlier):
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
@@ -76,7 +76,7 @@ def test_broken_machine_that_is_up_to_date_gets_no_permit():
 @both_pools
 @pytest.mark.parametrize("seconds", [200, 1200], ids=["conditions are kept", "conditions are Unknown"])
 @pytest.mark.parametrize("node", ["Ready", "NotReady"])
-def test_workload_api_outage_makes_no_machine_broken(pool, seconds, node):
+def test_machine_is_not_replaced_as_broken_while_the_workload_api_is_unreachable(pool, seconds, node):
     lab = Lab(pool, workers={"w": 1})
     faults.annotate(lab, f"{pool}-1", DELETE_MACHINE)
     if node == "NotReady":
@@ -87,7 +87,7 @@ def test_workload_api_outage_makes_no_machine_broken(pool, seconds, node):
     assert lab.grants == []
 
 
-def test_machine_that_is_reported_late_after_a_workload_api_outage_is_not_broken():
+def test_machine_whose_status_recovers_late_after_a_workload_api_outage_does_not_count_as_broken():
     lab = Lab("w")
     faults.annotate(lab, "w-3", DELETE_MACHINE)
     faults.cut_workload(lab)
@@ -98,7 +98,7 @@ def test_machine_that_is_reported_late_after_a_workload_api_outage_is_not_broken
     assert repairs(lab) == []
 
 
-def test_broken_worker_goes_before_the_control_plane():
+def test_broken_worker_is_replaced_without_waiting_for_the_control_plane_rollout():
     lab = Lab("cp", "w")
     lab.break_node("w-3")
     lab.run(100, until=lambda: "w-3" in lab.removed)
@@ -117,7 +117,7 @@ def test_broken_worker_is_replaced_before_a_pool_that_is_earlier_in_the_order():
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL)],
     ids=["cp-window", "w-window", "w-approval"],
 )
-def test_only_the_broken_machine_skips_window_and_approval(pool, hold):
+def test_broken_machine_is_replaced_without_window_or_approval_while_the_others_wait(pool, hold):
     lab = Lab(pool)
     lab.break_node(f"{pool}-1")
     run = lab.run(300, **hold)
@@ -125,7 +125,7 @@ def test_only_the_broken_machine_skips_window_and_approval(pool, hold):
     assert run.suspension is not None
 
 
-def test_broken_control_plane_machine_skips_the_approval_after_the_first_machine():
+def test_broken_control_plane_machine_gets_a_permit_although_an_approval_is_still_pending():
     lab = Lab("cp")
     run = lab.run(**canary(afterFirstMachine=True))
     assert run.suspension.rule == "approval"
@@ -136,7 +136,7 @@ def test_broken_control_plane_machine_skips_the_approval_after_the_first_machine
 
 
 @pytest.mark.parametrize(("first", "broken"), [("w", "w-3"), ("cp", "cp-2"), ("cp", "w-3")])
-def test_broken_machine_waits_until_another_unfinished_replacement_has_soaked(first, broken):
+def test_broken_machine_is_not_removed_until_the_previous_replacement_has_finished_its_soak_time(first, broken):
     lab = Lab(*{first, broken.split("-")[0]})
     lab.on_ready(f"{first}-4", faults.not_ready, lab, broken, delay=2)
     lab.run(400, until=lambda: broken in lab.permitted, **SOAKING)
@@ -144,7 +144,7 @@ def test_broken_machine_waits_until_another_unfinished_replacement_has_soaked(fi
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_obeys_window_and_approval_during_other_replacement_with_budget_of_two(hold):
+def test_repair_waits_for_window_or_approval_if_another_replacement_is_unfinished_and_budget_is_two(hold):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()

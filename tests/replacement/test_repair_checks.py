@@ -45,11 +45,11 @@ def test_check_without_skip_for_repair_holds_a_broken_machine(pool):
 
 
 @both_pools
-def test_check_that_failed_before_machine_broke_blocks_repair(pool):
+def test_broken_machine_is_not_replaced_if_a_health_check_was_already_failing_before_it_broke(pool):
     assert_held_and_paged(failing_machine(pool, check_fails_at=FAILURE - 90), f"{pool}-1")
 
 
-def test_check_that_noticed_a_power_loss_before_kubernetes_did_is_skipped():
+def test_repair_ignores_a_skip_for_repair_check_that_failed_as_soon_as_the_machine_lost_power():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < FAILURE, skip_for_repair=True)
@@ -68,7 +68,7 @@ def test_check_that_never_passed_holds_a_broken_machine():
     assert_held_and_paged(failing_machine("w", check_fails_at=0), "w-1")
 
 
-def test_check_that_last_passed_before_an_earlier_node_outage_is_not_skipped_for_the_repair():
+def test_repair_does_not_skip_a_check_that_has_been_failing_since_an_earlier_outage_of_the_node():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
@@ -79,7 +79,7 @@ def test_check_that_last_passed_before_an_earlier_node_outage_is_not_skipped_for
 
 
 @both_pools
-def test_failing_check_blocks_a_broken_machine_if_no_run_saw_it_pass_before_the_machine_failed(pool):
+def test_broken_machine_is_not_replaced_while_a_check_fails_that_was_never_seen_passing(pool):
     lab = Lab(pool)
     lab.check(lambda: False, skip_for_repair=True)
     lab.break_node(f"{pool}-1")
@@ -87,7 +87,7 @@ def test_failing_check_blocks_a_broken_machine_if_no_run_saw_it_pass_before_the_
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_check_last_seen_passing_long_before_the_machine_failed_is_not_skipped_for_the_repair():
+def test_repair_does_not_skip_a_check_that_last_passed_long_before_the_machine_broke():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= 1000, name="freeze")
     lab.check(lambda: lab.seconds < 1000, skip_for_repair=True)
@@ -107,7 +107,7 @@ def test_another_unavailable_machine_keeps_a_broken_machine_from_skipping_the_ch
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_missing_replica_keeps_a_broken_machine_from_skipping_the_check():
+def test_repair_does_not_skip_a_failing_check_while_another_pool_is_missing_a_machine():
     lab = failing_machine("cp")
     lab.plan("w-3", provision=1000)
     lab.at(FAILURE + 60, lambda: lab.scale("w", 3))
@@ -132,7 +132,7 @@ def test_broken_machine_gets_permit_once_the_check_passes(pool):
     assert lab.grants[0].at >= passes_from + STABLE
 
 
-def test_failing_check_holds_broken_control_plane_machine_during_worker_replacement():
+def test_broken_control_plane_machine_is_not_replaced_while_a_check_fails_after_a_worker_replacement():
     lab = Lab("w")
     lab.check_fails_after_a_removal(skip_for_repair=True)
     lab.on_ready("w-4", lab.commit, "cp", delay=40)

@@ -61,7 +61,7 @@ def test_revert_between_runs_replaces_the_stuck_machine_under_the_same_replaceme
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL), ("w", LONG_SOAK)],
     ids=["cp-window", "w-window", "w-approval", "w-soak"],
 )
-def test_never_ready_successor_skips_window_approval_and_its_own_soak(pool, hold):
+def test_new_machine_that_was_never_ready_is_removed_without_waiting_for_window_approval_or_soak(pool, hold):
     lab = stuck(pool)
     revert_and_run(lab, pool, until=lambda: len(lab.removed) > 1, repairAfter="1h", **hold)
     assert lab.removed == [f"{pool}-1", f"{pool}-4"]
@@ -79,13 +79,13 @@ def test_corrected_commit_removes_only_the_never_ready_successor(pool):
 
 
 @both_pools
-def test_never_ready_replacement_gets_no_permit_while_it_is_up_to_date(pool):
+def test_new_machine_that_was_never_ready_is_not_removed_while_it_matches_the_current_spec(pool):
     lab = bad_commit(pool)
     lab.run(300)
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_never_ready_replacement_gets_no_permit_while_another_etcd_member_is_down():
+def test_new_machine_that_was_never_ready_is_not_removed_while_another_etcd_member_is_down():
     lab = stuck("cp")
     etcd_faults.stop_etcd(lab, "cp-3")
     revert_and_run(lab, "cp")
@@ -103,7 +103,7 @@ def test_permit_for_a_never_ready_successor_is_revoked_when_it_becomes_ready():
 
 @both_pools
 @pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
-def test_reverted_replacement_that_has_been_ready_is_not_removed_while_a_check_fails(pool, fails_later):
+def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_it_was_ever_ready(pool, fails_later):
     lab = Lab(pool)
     lab.check_fails_after_a_removal(skip_for_repair=True)
     if fails_later:
@@ -117,7 +117,7 @@ def test_reverted_replacement_that_has_been_ready_is_not_removed_while_a_check_f
 
 @both_pools
 @pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
-def test_reverted_replacement_that_was_ready_between_runs_is_not_removed_while_a_check_fails(pool, seen):
+def test_after_a_revert_a_new_machine_that_was_ready_between_runs_is_not_removed_while_a_check_fails(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(name, boot=40, ready=60)
@@ -135,7 +135,7 @@ def test_reverted_replacement_that_was_ready_between_runs_is_not_removed_while_a
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_replacement_that_was_ready_during_a_workload_outage_is_not_removed_while_check_fails():
+def test_failing_check_blocks_removing_a_new_machine_that_was_ready_only_during_an_api_outage():
     """Check that a replacement that was Ready only during a workload API outage waits for the failing check.
 
     Cluster API keeps the last Node conditions for five minutes, so they show no transition.
@@ -152,7 +152,7 @@ def test_replacement_that_was_ready_during_a_workload_outage_is_not_removed_whil
 
 
 @both_pools
-def test_replacement_whose_node_was_ready_under_pressure_is_not_removed_while_a_check_fails(pool):
+def test_new_machine_with_a_ready_node_under_resource_pressure_is_not_removed_while_a_check_fails(pool):
     """Check that a replacement whose Node has been Ready waits for the failing check, although its Machine has never
     been Ready.
     """
@@ -167,14 +167,14 @@ def test_replacement_whose_node_was_ready_under_pressure_is_not_removed_while_a_
 
 
 @both_pools
-def test_never_ready_replacement_waits_for_the_failing_check_if_its_record_was_lost(pool):
+def test_never_ready_machine_is_not_removed_while_a_check_fails_if_its_replacement_record_was_lost(pool):
     lab = stuck(pool)
     lab.drop_status()
     revert_and_run(lab, pool)
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_never_ready_machine_of_a_scale_up_waits_for_the_check():
+def test_failing_health_check_blocks_removing_a_machine_that_a_scale_up_added_and_was_never_ready():
     lab = Lab()
     lab.check(lambda: False)
     lab.plan("w-4", ready=NEVER)
@@ -185,7 +185,7 @@ def test_never_ready_machine_of_a_scale_up_waits_for_the_check():
     assert lab.grants == []
 
 
-def test_machine_that_never_recovered_from_an_in_place_update_waits_for_the_failing_check():
+def test_failing_check_blocks_the_revert_of_a_machine_that_an_in_place_update_broke():
     lab = in_place()
     lab.broken.add("cp-1")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)

@@ -30,7 +30,7 @@ def test_short_outage_when_the_window_opens_delays_the_first_permit(pool, names)
 
 
 @pytest.mark.parametrize("name", ["cp-2", "x-1"])
-def test_short_outage_at_an_approval_does_not_end_the_run(name):
+def test_run_waiting_for_approval_survives_a_node_being_briefly_not_ready(name):
     lab = Lab("w", workers={"w": 1, "x": 1})
     run = lab.run(**APPROVAL)
     recovered = blip(lab, lab.seconds + 600, name)
@@ -88,7 +88,7 @@ def test_surplus_machine_that_takes_over_the_freed_host_counts_as_the_replacemen
     assert (lab.permitted, lab.only_record["successor"]) == (["w-1"], "w-3")
 
 
-def test_surplus_machine_without_a_host_does_not_hold_the_control_plane():
+def test_surplus_worker_without_a_host_does_not_block_the_control_plane_rollout():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.commit("cp")
@@ -109,7 +109,7 @@ def test_on_delete_pool_gets_no_permit_and_does_not_block_other_pools(manual, pa
     assert (run.exit, lab.permitted, lab.removed) == (0, [f"{rolling}-1"], [f"{rolling}-1"])
 
 
-def test_manual_replacement_in_an_on_delete_pool_holds_the_others():
+def test_other_pools_get_no_permit_while_a_manually_deleted_on_delete_machine_is_being_replaced():
     lab = Lab(workers={"a": 1, "b": 1})
     lab.change("a", strategy="OnDelete")
     lab.commit("b")
@@ -121,7 +121,7 @@ def test_manual_replacement_in_an_on_delete_pool_holds_the_others():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("surging", ["a", "b"])
-def test_pool_with_max_surge_is_held_and_fails_run_after_other_pools_finish(surging):
+def test_pool_with_max_surge_gets_no_permit_and_the_run_fails_after_the_other_pools_finish(surging):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {surging}
     lab.change(surging, max_surge=1, max_unavailable=0)
     lab.commit("cp", "a", "b")

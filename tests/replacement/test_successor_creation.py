@@ -46,7 +46,7 @@ def test_worker_gets_no_permit_if_its_replacement_cannot_be_created(fault, obsta
     assert worker_permits(lab) == []
 
 
-def test_never_ready_replacement_gets_no_permit_if_its_own_replacement_cannot_be_created():
+def test_new_worker_that_was_never_ready_is_not_removed_if_no_worker_could_be_created_in_its_place():
     lab = Lab("w")
     lab.plan("w-4", ready=NEVER)
     lab.run(100)
@@ -81,7 +81,7 @@ def test_broken_surplus_worker_is_removed_although_no_successor_can_be_created()
 
 
 @pytest.mark.thorough
-def test_short_outage_during_upgrade_of_both_pools_causes_no_deadlock():
+def test_short_worker_outage_causes_no_deadlock_while_control_plane_and_workers_are_upgraded():
     lab = Lab(workers={"w": 2})
     lab.check(lambda: sum(machine.serving for machine in lab.machines()) == 5)
     for pool in ("w", "cp"):
@@ -112,7 +112,7 @@ def cycle() -> Lab:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("wait", ["none", "soak", "passing check"])
-def test_worker_that_cannot_be_created_until_control_plane_upgrade_does_not_block_that_upgrade(wait):
+def test_control_plane_upgrade_does_not_wait_for_a_worker_that_can_only_be_created_afterwards(wait):
     lab = waiting_slot()
     if wait == "passing check":
         lab.check()
@@ -120,14 +120,14 @@ def test_worker_that_cannot_be_created_until_control_plane_upgrade_does_not_bloc
     assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
 
 
-def test_control_plane_soak_applies_while_a_workers_replacement_waits_for_the_upgrade():
+def test_control_plane_still_soaks_while_a_new_worker_waits_for_the_control_plane_upgrade():
     lab = waiting_slot()
     lab.run(250, **LONG_SOAK)
     assert lab.permitted == ["w-1", "cp-1"]
 
 
 @pytest.mark.parametrize("check_pool", ["", "workers/w"])
-def test_upgrade_deadlock_is_reported_at_once_suggesting_revert_or_override_and_run_waits(check_pool):
+def test_deadlocked_run_keeps_waiting_and_alerts_at_once_with_advice_to_revert_or_open_the_gate(check_pool):
     lab = cycle()
     lab.check(*lab.checks.values(), pool=check_pool)
     run = lab.run(700)
@@ -138,7 +138,7 @@ def test_upgrade_deadlock_is_reported_at_once_suggesting_revert_or_override_and_
 
 
 @pytest.mark.thorough
-def test_reverting_control_plane_version_ends_deadlock_between_upgrade_and_missing_worker():
+def test_reverting_the_control_plane_version_ends_a_deadlock_in_which_a_worker_cannot_be_created():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
@@ -146,7 +146,7 @@ def test_reverting_control_plane_version_ends_deadlock_between_upgrade_and_missi
 
 
 @pytest.mark.thorough
-def test_control_plane_overrides_end_the_deadlock_between_upgrade_and_missing_worker():
+def test_manual_gate_overrides_end_the_deadlock_of_a_control_plane_upgrade_and_a_missing_worker():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
     lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
@@ -162,7 +162,7 @@ def test_upgrade_deadlock_under_cluster_wide_budget_is_reported_with_the_overrid
     assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence
 
 
-def test_upgrade_deadlock_is_reported_while_the_permit_for_a_missing_worker_is_unused():
+def test_deadlock_of_control_plane_upgrade_and_missing_worker_is_reported_even_before_a_permit_is_used():
     lab = Lab("w")
     lab.check(lambda: not lab.removed)
     lab.change("cp", version=NEW)

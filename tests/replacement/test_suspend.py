@@ -55,7 +55,7 @@ def test_suspend_withholds_permits_for_broken_and_surplus_machines(removal):
     assert lab.grants == []
 
 
-def test_forgotten_suspend_notifies_and_sets_the_alert():
+def test_workflow_left_suspended_for_an_hour_sends_a_notification_and_raises_an_alert():
     lab = Lab("w")
     lab.on_removal("w-1", lab.set_suspend, True)
     run = lab.run(HOUR + 60, scope="workers", pollInterval="10m")
@@ -64,7 +64,7 @@ def test_forgotten_suspend_notifies_and_sets_the_alert():
 
 
 @pytest.mark.thorough
-def test_resuming_a_workflow_suspended_during_the_first_replacement_is_not_an_approval():
+def test_resuming_a_manually_suspended_workflow_does_not_approve_the_rest_of_the_rollout():
     lab = Lab("w")
     lab.on_removal("w-1", lab.set_suspend, True)
     lab.at(300, lambda: lab.set_suspend(False))

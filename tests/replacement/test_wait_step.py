@@ -122,7 +122,7 @@ def test_waiting_run_is_superseded_by_newly_triggered_run(wait, pools):
     assert [each.event for each in lab.messages if each.event in ("finished", "failed")] == []
 
 
-def test_keeps_waiting_for_the_window_if_the_triggered_run_has_ended():
+def test_waiting_run_is_not_superseded_by_a_newer_run_that_has_already_failed():
     lab = Watched("cp")
     lab.at(300, lambda: (lab.commit("cp"), lab.trigger("Failed")))
     assert lab.run(900, **WINDOW).waits == []
@@ -147,7 +147,7 @@ def test_commit_to_workers_fails_the_waiting_run_and_a_resubmitted_run_waits_aga
 
 
 @both_waits
-def test_scaling_does_not_end_the_wait(wait):
+def test_scaling_up_a_pool_does_not_end_the_wait_for_a_window_or_an_approval(wait):
     lab = Watched("w")
     lab.at(300, lambda: lab.scale("w", 4))
     run = lab.run(900, **wait)
@@ -162,7 +162,7 @@ def test_revert_during_wait_ends_run_as_converged(wait):
     assert (ends(run), run.report.exit, run.report.decision) == ([Decision.ROLL], 0, Decision.CONVERGED)
 
 
-def test_report_keeps_the_control_plane_result_when_workers_are_reverted_while_awaiting_approval():
+def test_report_still_shows_the_control_plane_rollout_if_the_unapproved_worker_commit_is_reverted():
     lab = Watched("cp", "w")
     lab.at(900, lambda: lab.revert("w"))
     report = lab.run(**APPROVAL).report
@@ -172,7 +172,7 @@ def test_report_keeps_the_control_plane_result_when_workers_are_reverted_while_a
 
 
 @pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
-def test_workflow_can_suspend_only_if_it_has_a_template_named_waiting_or_wait_for_window(names, can):
+def test_run_can_suspend_only_if_its_workflow_has_the_waiting_or_the_wait_for_window_template(names, can):
     stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
     assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
 
@@ -222,7 +222,7 @@ def test_wait_survives_killed_pod_and_does_not_count_toward_deadline(wait):
     assert sum(each.event == "held" for each in lab.messages) == 1
 
 
-def test_argo_resume_of_a_manually_suspended_workflow_does_not_count_as_approval_after_pod_restart():
+def test_resuming_after_a_manual_suspend_is_not_an_approval_even_if_the_pod_restarted():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(330, lab.kill_pod)
@@ -231,7 +231,7 @@ def test_argo_resume_of_a_manually_suspended_workflow_does_not_count_as_approval
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
-def test_argo_resume_counts_as_approval_once_an_earlier_manual_suspension_has_been_lifted():
+def test_argo_resume_approves_the_rollout_if_a_user_had_suspended_and_unsuspended_the_workflow_before():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(400, lambda: lab.set_suspend(False))
@@ -254,7 +254,7 @@ def test_deleted_lease_ends_the_run(wait):
     lab.run(**wait).refused("fence")
 
 
-def test_only_the_dead_worker_is_replaced_while_the_control_plane_waits_for_its_window():
+def test_dead_worker_is_replaced_outside_the_maintenance_window_while_all_other_machines_wait():
     lab = Watched("cp", "w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **WINDOW)
@@ -269,7 +269,7 @@ def test_run_keeps_waiting_if_two_control_plane_machines_are_not_ready_when_the_
 
 
 @pytest.mark.parametrize("another_run", [False, True])
-def test_argo_retry_does_not_count_a_suspend_node_that_the_run_itself_ended_as_an_approval(another_run):
+def test_suspension_that_the_run_ended_itself_does_not_count_as_an_approval_after_argo_retry(another_run):
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**APPROVAL)
@@ -284,7 +284,7 @@ def test_argo_retry_does_not_count_a_suspend_node_that_the_run_itself_ended_as_a
 
 
 @pytest.mark.thorough
-def test_check_is_still_evaluated_after_run_releases_its_fleet_semaphore():
+def test_health_check_is_still_evaluated_after_a_waiting_run_releases_its_argo_semaphore():
     lab = Watched("w")
     lab.check(lambda: lab.seconds > 2 * HOUR)
     run = lab.run(3 * HOUR, queue=True)
@@ -303,7 +303,7 @@ def test_approval_reminder_is_sent_within_an_hour_and_then_daily():
 
 
 @both_waits
-def test_waiting_run_keeps_lease_current_with_at_most_12_other_requests_a_minute(wait):
+def test_waiting_run_renews_its_lease_and_otherwise_makes_at_most_12_requests_a_minute(wait):
     lab, counts, renewals = Watched("w"), [], []
 
     def count(body, send):

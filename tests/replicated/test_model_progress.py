@@ -10,7 +10,7 @@ from tests.replicated.model.facts import Notice
 from tests.replicated.model.progress import DAY, HOUR
 
 
-def test_safety_model_imports_only_itself_and_the_standard_library() -> None:
+def test_safety_model_imports_nothing_outside_its_own_package_except_the_standard_library() -> None:
     files = (Path(__file__).parent / "model").glob("*.py")
     nodes = [node for file in files for node in ast.walk(ast.parse(file.read_text()))]
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
@@ -19,7 +19,7 @@ def test_safety_model_imports_only_itself_and_the_standard_library() -> None:
     assert foreign == {"collections.abc", "dataclasses", "itertools", "math"}
 
 
-def test_correct_rollout_has_no_violations() -> None:
+def test_safety_model_reports_no_violation_for_a_correct_rollout() -> None:
     script = Script(soak=100)
     for number in (1, 2, 3):
         script.replace(f"w-{number}", f"w-{number + 3}")
@@ -38,7 +38,7 @@ def test_run_that_succeeds_before_the_last_machine_replacement_finishes_is_a_vio
     assert script.unsafe() == {"early-success"}
 
 
-def test_run_that_succeeds_after_a_scale_down_without_soaking_is_no_violation() -> None:
+def test_safety_model_accepts_a_run_that_succeeds_after_a_scale_down_without_a_soak() -> None:
     script = Script(soak=600)
     script.pool("w", replicas=2)
     script.permit("w-3")
@@ -47,7 +47,9 @@ def test_run_that_succeeds_after_a_scale_down_without_soaking_is_no_violation() 
 
 
 @pytest.mark.parametrize("cause", [None, "commit", "budget"])
-def test_run_failure_without_commit_or_budget_violation_is_flagged_as_needless(cause: str | None) -> None:
+def test_safety_model_flags_a_run_that_fails_although_no_commit_or_budget_violation_caused_it(
+    cause: str | None,
+) -> None:
     script = Script()
     script.fail("w-1")
     if cause == "commit":
@@ -58,14 +60,14 @@ def test_run_failure_without_commit_or_budget_violation_is_flagged_as_needless(c
     assert script.unsafe() == (set() if cause else {"needless-failure"})
 
 
-def test_stalled_healthy_rollout_is_a_violation_despite_urgent_notification() -> None:
+def test_safety_model_flags_a_stalled_rollout_of_a_healthy_cluster_even_if_an_operator_was_paged() -> None:
     script = Script()
     script.history.notices.append(Notice(script.now, urgent=True))
     script.wait(2 * HOUR)
     assert script.kinds() == {"unfinished"}
 
 
-def test_rollout_that_keeps_a_broken_new_machine_after_a_revert_is_flagged_as_unfinished() -> None:
+def test_model_flags_a_rollout_as_unfinished_if_a_broken_machine_remains_after_a_revert() -> None:
     script = Script()
     script.permit("w-1")
     script.create("w-4", had_node=True, bad_spec=True, outdated=True)
@@ -85,7 +87,7 @@ def test_rollout_that_keeps_a_broken_new_machine_after_a_revert_is_flagged_as_un
     ],
     ids=["nothing", "not urgent", "before the hold", "late", "once", "daily"],
 )
-def test_hold_that_needs_operator_requires_urgent_notice_within_an_hour_and_daily_reminders(
+def test_safety_model_requires_an_urgent_notice_within_an_hour_of_a_stuck_rollout_and_daily_reminders(
     notices: list[Notice], kinds: set[str]
 ) -> None:
     script = Script()
@@ -95,7 +97,7 @@ def test_hold_that_needs_operator_requires_urgent_notice_within_an_hour_and_dail
     assert script.kinds() == kinds
 
 
-def test_failed_run_needs_no_further_notification() -> None:
+def test_safety_model_reports_no_stall_for_a_rollout_whose_run_has_failed() -> None:
     script = Script()
     script.pool("w", bad_spec=True)
     script.end_run("failed")
@@ -104,7 +106,7 @@ def test_failed_run_needs_no_further_notification() -> None:
 
 
 @pytest.mark.parametrize("asked", [True, False])
-def test_unanswered_approval_is_a_violation_only_if_never_requested(asked: bool) -> None:
+def test_model_flags_a_long_wait_for_approval_only_if_the_run_never_asked_for_approval(asked: bool) -> None:
     script = Script()
     script.history.runs[-1].outcome = "approval"
     script.history.notices.append(Notice(script.now, asks_approval=asked))

@@ -15,7 +15,7 @@ def test_permit_during_storage_rebuild_is_a_violation(copies: int, kind: str) ->
     assert script.unsafe() == {kind, "overlap"}
 
 
-def test_permit_right_after_a_permitted_removal_is_a_violation_even_if_the_health_check_lags() -> None:
+def test_safety_model_flags_two_permits_in_a_row_even_if_the_health_check_has_not_failed_yet() -> None:
     script = Script()
     script.permit("w-1")
     script.permit("cp-1")
@@ -29,7 +29,7 @@ def test_removals_without_a_permit_are_no_violation() -> None:
     assert script.unsafe() == set()
 
 
-def test_one_permit_for_two_hosts_of_a_volume_is_a_violation() -> None:
+def test_model_flags_one_permit_that_removes_two_machines_holding_replicas_of_the_same_volume() -> None:
     script = Script()
     script.pool("w", replicas=2)
     script.permit("w-1", "w-2")
@@ -37,7 +37,7 @@ def test_one_permit_for_two_hosts_of_a_volume_is_a_violation() -> None:
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_permit_while_a_storage_host_is_down_is_a_violation_once_the_check_could_have_reported_it(
+def test_permit_granted_while_a_storage_host_is_down_is_a_violation_if_the_check_had_time_to_notice(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -83,7 +83,7 @@ def test_permit_granted_before_the_soak_ends_is_a_violation(wait: float, kinds: 
     ],
     ids=["no Node", "never Ready", "up to date", "was Ready"],
 )
-def test_new_machine_may_be_removed_despite_failing_check_only_if_nodeless_or_outdated_and_never_ready(
+def test_failing_check_is_ignored_only_for_a_new_machine_with_no_node_or_an_outdated_never_ready_one(
     successor: dict, kinds: set[str]
 ) -> None:
     script = Script()
@@ -94,7 +94,7 @@ def test_new_machine_may_be_removed_despite_failing_check_only_if_nodeless_or_ou
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
-def test_permit_that_removes_an_unintended_machine_is_tolerated_only_if_deletion_order_just_changed(
+def test_safety_model_tolerates_removal_of_the_wrong_machine_only_if_the_deletion_order_just_changed(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -128,7 +128,9 @@ def test_skip_for_repair_allows_removal_despite_a_failing_check_only_if_all_its_
 
 
 @pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
-def test_control_plane_permit_while_worker_is_missing_is_allowed_only_for_repair_or_upgrade(reason: str | None) -> None:
+def test_model_flags_a_control_plane_permit_while_a_worker_is_missing_except_for_repair_or_upgrade(
+    reason: str | None,
+) -> None:
     script = Script()
     script.permit("w-3")
     if reason == "broken":
@@ -140,7 +142,7 @@ def test_control_plane_permit_while_worker_is_missing_is_allowed_only_for_repair
 
 
 @pytest.mark.parametrize(("replicas", "kinds"), [(3, {"no-successor"}), (2, set())])
-def test_worker_permit_during_control_plane_upgrade_is_a_violation_unless_scaling_down(
+def test_safety_model_flags_a_permit_for_a_worker_that_cannot_be_recreated_except_in_a_scale_down(
     replicas: int, kinds: set[str]
 ) -> None:
     script = Script()
@@ -161,7 +163,9 @@ def test_permit_granted_before_a_commit_and_used_after_it_is_a_violation(delay: 
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
-def test_permit_used_after_suspend_is_a_violation_if_run_had_time_to_revoke_it(age: float, kinds: set[str]) -> None:
+def test_model_flags_a_permit_used_after_the_run_was_suspended_if_there_was_time_to_revoke_it(
+    age: float, kinds: set[str]
+) -> None:
     script = Script()
     permit = script.grant("w-1")
     script.history.halts.append(Interval(script.now + 1))

@@ -24,7 +24,7 @@ def test_copy_lost_with_a_deleted_host_is_rebuilt_on_the_new_host() -> None:
     assert data.volumes == ((Copy("c"), Copy("b")),)
 
 
-def test_outage_of_the_source_host_pauses_a_rebuild_without_losing_its_copy() -> None:
+def test_volume_rebuild_pauses_while_its_source_host_is_down_and_then_continues_where_it_stopped() -> None:
     data = storage("ab")
     data.update(0, serving("b"))
     data.update(0, serving("bc"))

@@ -50,7 +50,7 @@ def assert_no_violation(scenario: Scenario) -> Operator:
 
 
 @pytest.mark.parametrize("seed", seeds(3, 40, 300))
-def test_rollout_with_random_disturbances_has_no_violations(seed: int) -> None:
+def test_rollout_with_random_faults_violates_no_rule_of_the_safety_model(seed: int) -> None:
     assert_no_violation(draw(seed))
 
 
@@ -75,7 +75,7 @@ def test_check_that_never_passes_is_reported_daily() -> None:
 
 
 @pytest.mark.thorough
-def test_safety_model_reports_violations_when_a_run_has_no_storage_health_check() -> None:
+def test_safety_model_detects_unsafe_removals_when_a_run_has_no_storage_health_check() -> None:
     class Careless(Operator):
         def parameters(self) -> dict[str, str]:
             return super().parameters() | {"checks": ""}

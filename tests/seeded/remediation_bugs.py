@@ -23,7 +23,7 @@ TENURE, LEDGER, OUTCOME = "guards/runner/session.py", "guards/core/lease_state.p
 Q, R = "tests/core/test_quorum.py::", "tests/remediation/test_refusals.py::"
 L, F = "tests/remediation/test_ladder.py::", "tests/remediation/test_fence.py::"
 DOUBT = Q + "test_anomaly_in_one_peers_etcd_view_forbids_remediation"
-ORACLE = Q + "test_quorum_rules_match_the_vote_counting_oracle_for_one_to_seven_machines"
+ORACLE = Q + "test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines"
 ON_WORKER = R + "test_blocked_worker_remediation_names_rule_in_status_message"
 ON_CP = R + "test_etcd_or_peer_problem_blocks_control_plane_remediation"
 
@@ -34,7 +34,7 @@ BUGS = (
         "guards/core/remediation/quorum.py",
         "if voters < 2 or healthy < quorum(voters):",
         "if healthy < quorum(voters):",
-        "tests/core/test_quorum.py::test_quorum_rules_match_the_vote_counting_oracle_for_one_to_seven_machines",
+        "tests/core/test_quorum.py::test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines",
     ),
     Bug(
         "q-silent-is-fine",
@@ -95,7 +95,7 @@ BUGS = (
         "guards/core/remediation/objections.py",
         "elif not is_unreachable(own):",
         "elif False:",
-        "tests/remediation/test_objections_name_their_evidence.py::test_permission_denied_answer_blocks_delete_after_long_unreachability",
+        "tests/remediation/test_objections_name_their_evidence.py::test_long_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied",
     ),
     Bug(
         "r-neighbours-unasked",
@@ -141,21 +141,21 @@ BUGS = (
         PROOF,
         "    if down:\n",
         "    if False:\n",
-        "tests/remediation/test_proof.py::test_down_deleting_missing_or_surplus_peer_blocks_remediation",
+        "tests/remediation/test_proof.py::test_remediation_is_blocked_if_another_machine_is_down_deleting_missing_or_surplus",
     ),
     Bug(
         "r-others-deleting",
         PROOF,
         "    if deleting:\n",
         "    if False:\n",
-        "tests/remediation/test_proof.py::test_down_deleting_missing_or_surplus_peer_blocks_remediation",
+        "tests/remediation/test_proof.py::test_remediation_is_blocked_if_another_machine_is_down_deleting_missing_or_surplus",
     ),
     Bug(
         "r-others-missing",
         PROOF,
         "if len(case.others) + 1 != case.slots:",
         "if False:",
-        "tests/remediation/test_proof.py::test_down_deleting_missing_or_surplus_peer_blocks_remediation",
+        "tests/remediation/test_proof.py::test_remediation_is_blocked_if_another_machine_is_down_deleting_missing_or_surplus",
     ),
     Bug(
         "r-foreign",
@@ -218,7 +218,7 @@ BUGS = (
         LADDER,
         "since is not None and poll.now - since >= poll.parameters.stuck_after",
         "since is not None",
-        "tests/remediation/test_silence_that_counts.py::test_delete_after_reboot_needs_a_talos_response_or_30_minutes_without_any",
+        "tests/remediation/test_silence_that_counts.py::test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_of_silence",
     ),
     Bug(
         "l-outdated-deleted",
@@ -239,21 +239,21 @@ BUGS = (
         LEDGER,
         " or live.get(act.pool) == act.generation",
         "",
-        "tests/core/test_ledger.py::test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_spec_is_unchanged",
+        "tests/core/test_ledger.py::test_remediation_action_stops_counting_against_the_limit_only_after_24_hours_and_a_pool_change",
     ),
     Bug(
         "b-only-this-generation",
         LEDGER,
         "act.at > since or ",
         "",
-        "tests/core/test_ledger.py::test_remediation_counts_against_the_budget_for_24_hours_or_while_the_pool_spec_is_unchanged",
+        "tests/core/test_ledger.py::test_remediation_action_stops_counting_against_the_limit_only_after_24_hours_and_a_pool_change",
     ),
     Bug(
         "b-forgotten",
         "guards/core/lease_state.py",
         "if a.open or a in counted or a.at > since or a.uid not in gone)",
         "if a.open)",
-        "tests/core/test_ledger.py::test_remediation_record_is_pruned_only_once_resolved_a_day_old_and_no_longer_relevant",
+        "tests/core/test_ledger.py::test_remediation_record_is_dropped_only_after_a_day_once_its_machine_is_gone_and_no_budget_counts_it",
     ),
     Bug(
         "p-any-boot-time",
@@ -302,7 +302,7 @@ BUGS = (
         REMEDIATION,
         "    if pending is not None:\n",
         "    if False:\n",
-        "tests/remediation/test_rungs.py::test_unconfirmed_action_blocks_further_remediation",
+        "tests/remediation/test_rungs.py::test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation",
     ),
     Bug(
         "a-old-evidence",

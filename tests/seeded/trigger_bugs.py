@@ -24,7 +24,7 @@ R, S = (
 NAMING, TRIGGERED = "guards/shared/naming.py", "guards/kube/argo/triggered.py"
 AGREE = T + "test_sensor_template_and_python_code_derive_the_same_valid_workflow_name"
 LITTLE = R + "test_event_source_sensor_and_backstop_have_minimal_permissions"
-LEFT = U + "test_backstop_skips_handled_deleting_unlabeled_or_week_old_generations"
+LEFT = U + "test_backstop_skips_a_control_plane_that_has_a_run_is_deleting_is_unlabeled_or_changed_a_week_ago"
 
 BUGS = (
     Bug("filter-deletion", TRIGGER, "if new.deletionTimestamp ~= nil then return false end\n", "", F + "[deletion]"),
@@ -67,7 +67,7 @@ BUGS = (
         L + "test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane[old, only others' fields are young]"),
     Bug("look-oldest", LOOK, "return max((time", "return min((time", L + "test_spec_age_comes_from_the_newest_managed_fields_entry"),
     Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_workflow_created_concurrently_by_sensor_is_not_an_error"),
-    Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_api_failure_gives_its_exit_code_and_names_the_control_plane[look]"),
+    Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_backstop_exits_with_the_code_of_the_api_error_and_names_the_affected_control_plane[look]"),
     Bug("look-stops-at-the-first", LOOK, "yield _failed(f\"{kind}s in {namespace}\", error)\n        return",
         "raise", L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
     Bug("look-all-is-well", LOOK, "Result(wrong[0].exit if wrong else Exit.DONE,", "Result(Exit.DONE,",
@@ -86,5 +86,5 @@ BUGS = (
     Bug("backstop-two-at-once", BACKSTOP, '"Forbid"', '"Allow"', B + "test_cron_workflow_forbids_concurrency_and_only_references_its_template"),
     Bug("backstop-uninvited", SITE, "backstop: bool = False", "backstop: bool = True",
         "tests/authoring/site/test_site.py::test_minimal_config_loads_with_defaults"),
-    Bug("backstop-one-namespace", BACKSTOP, '",".join(namespaces)', "namespaces[0]", B + "test_backstop_covers_every_configured_namespace"),
+    Bug("backstop-one-namespace", BACKSTOP, '",".join(namespaces)', "namespaces[0]", B + "test_periodic_resync_covers_every_configured_namespace"),
 )  # fmt: skip

@@ -32,7 +32,7 @@ def permit_worker(world, **changes):
     permits.patch(world, permits=[entry | changes])
 
 
-def test_machine_deployment_blocked_by_the_gate_does_not_update_its_observed_generation(world):
+def test_observed_generation_lags_while_the_admission_policy_blocks_a_machine_deployment(world):
     assert removed(world) == []
     assert world.pool("w").observed < world.pool("w").generation
     world.admission.bound = False
@@ -67,7 +67,7 @@ def test_backed_off_controller_uses_a_new_permit_only_after_a_watch_event_or_its
     assert removed(world, within) == ["w-1"]
 
 
-def test_lagging_admission_cache_admits_a_withdrawn_permit(world):
+def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(world):
     world.admission.lag = 30
     permits.patch(world, permits=[{"kind": "Machine", "name": "cp-1", "uid": world.machine("cp-1").uid}])
     assert removed(world, 20) == []
@@ -91,7 +91,7 @@ def test_worker_deletion_order_follows_readiness_annotation_and_policy(world, pr
     assert removed(world) == [victim]
 
 
-def test_scale_down_during_a_blocked_rollout_removes_nothing_until_the_permit_allows_two_removals(world):
+def test_scale_down_during_a_gated_rollout_needs_a_permit_that_allows_two_removals(world):
     world.change("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []
@@ -110,7 +110,7 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
     assert removed(world) == ["cp-1"]
 
 
-def test_simulated_rollout_permit_rejects_stale_writes_non_status_writes_and_the_dry_run_gate_probe(world):
+def test_simulator_rejects_stale_writes_non_status_writes_and_the_gate_probe_on_a_rollout_permit(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
     world.admission.frozen = world.admission.cached
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {

@@ -56,6 +56,6 @@ def test_the_table_fits_in_sixty_columns() -> None:
     assert max(len(row) for row, _ in table(played("one-by-one").frames[-1], 60)) <= 60
 
 
-def test_pause_command_is_printed_on_its_own_line() -> None:
+def test_rehearse_prints_the_kubectl_command_to_pause_the_rollout_on_its_own_line() -> None:
     brake = "    kubectl -n default annotate taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true"
     assert f"{brake} --field-manager=flux-client-side-apply" in text(played("too-late-nodes")).splitlines()

@@ -59,7 +59,7 @@ def test_lagging_controller_updates_ready_condition_only_after_its_lag(simulatio
     assert ready(machines(simulation, WORKERS)[0]) == "False"
 
 
-def test_after_an_outage_machines_are_reported_one_by_one(simulation: Simulation) -> None:
+def test_after_an_outage_machine_statuses_recover_from_unknown_one_at_a_time(simulation: Simulation) -> None:
     faults.cut_workload(simulation)
     simulation.advance(400)
     lags.restore_one_by_one(simulation, Random(1), 50)

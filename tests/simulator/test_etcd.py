@@ -138,7 +138,7 @@ def test_a_learner_does_not_vote() -> None:
     assert simulation.etcd_quorum_lost, "one of two voters"
 
 
-def test_quorum_loss_is_attributed_to_reboot_while_another_member_is_down() -> None:
+def test_simulator_blames_a_reboot_for_quorum_loss_if_another_member_was_already_down() -> None:
     simulation, talos = lab()
     faults.power_loss(simulation, f"{CP}-1")
     reboot(simulation, talos, f"{CP}-2")
@@ -148,7 +148,7 @@ def test_quorum_loss_is_attributed_to_reboot_while_another_member_is_down() -> N
     assert not simulation.etcd_lost_by(target(simulation, f"{CP}-3").uid)
 
 
-def test_quorum_loss_is_not_attributed_to_finished_reboot_or_reboot_of_stopped_member() -> None:
+def test_quorum_loss_is_not_blamed_on_a_reboot_that_had_finished_or_whose_etcd_was_already_stopped() -> None:
     simulation, talos = lab()
     reboot(simulation, talos, f"{CP}-2")
     simulation.advance(60)

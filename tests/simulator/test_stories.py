@@ -31,20 +31,20 @@ READ = (
 """
 
 
-def test_every_remediation_rule_has_a_scenario_or_a_listed_exemption() -> None:
+def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_none() -> None:
     assert {rule: rule in BY_RULE for rule in PROTECTING} == {rule: rule not in NOT_PLAYED for rule in PROTECTING}
     assert set(BY_RULE) <= RULES
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_each_remediation_rule_without_a_scenario_appears_in_the_test_file_declared_to_cover_it(rule: str) -> None:
+def test_each_remediation_rule_without_a_scenario_is_mentioned_in_the_test_file_listed_for_it(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("rule", [rule for rule in PROTECTING if rule not in NOT_PLAYED])
-def test_scenario_of_each_rule_logs_that_the_rule_blocked_remediation(rule: str) -> None:
+def test_each_remediation_rule_has_a_rehearse_scenario_that_logs_it_blocking_an_action(rule: str) -> None:
     fault, played = BY_RULE[rule], story(rule)
     assert played.exit == fault.expected, timeline(played)
     withheld = "remediation deferred" if rule == "R-withheld" else "not remediated"
@@ -56,7 +56,7 @@ def test_scenario_of_each_rule_logs_that_the_rule_blocked_remediation(rule: str)
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
-def test_fault_scenarios_that_block_no_remediation_end_with_their_expected_exit_code_and_rule_id(name: str) -> None:
+def test_fault_scenarios_other_than_blocked_remediations_end_with_the_expected_exit_code_and_rule_id(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected, timeline(played)
     assert f"[{fault.rule}]" in timeline(played) or not fault.rule

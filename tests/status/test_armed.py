@@ -60,7 +60,7 @@ def test_arm_brake_pauses_a_control_plane_with_two_machines_down_despite_a_clust
     assert paused(polled(seen, budgetScope="cluster", maxConcurrentUnavailable=2)) == [CP]
 
 
-def test_arm_brake_pauses_nothing_until_the_api_server_clock_is_stable_after_a_jump() -> None:
+def test_watch_with_arm_brake_does_not_pause_pools_right_after_the_api_server_clock_jumps() -> None:
     jumped = [
         replace(snapshot(*WORKERS_VIOLATED, at=after(second)), server_ahead=timedelta(hours=1))
         for second in (10, 40, 70, 100)
@@ -83,7 +83,9 @@ def test_arm_brake_pauses_nothing_until_the_api_server_clock_is_stable_after_a_j
         ),
     ],
 )
-def test_arm_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluster_is_being_deleted(seen: Snapshot) -> None:
+def test_automatic_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluster_is_being_deleted(
+    seen: Snapshot,
+) -> None:
     poll = polled(seen)
     assert any(violations(poll))
     assert paused(poll) == []
@@ -97,7 +99,7 @@ def test_arm_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluster_is_b
         (Gate(overrides=(Override("MachineDeployment", WORKERS, "jo", "repair"),)), [WORKERS]),
     ],
 )
-def test_armed_brake_skips_pools_that_the_gate_holds(gate: Gate, expected: list[str]) -> None:
+def test_automatic_brake_does_not_pause_pools_that_the_gate_already_holds(gate: Gate, expected: list[str]) -> None:
     seen = replace(snapshot(*CP_VIOLATED, *WORKERS_VIOLATED), gate=gate)
     assert paused(polled(seen, enforce=True)) == expected
 

@@ -52,7 +52,7 @@ def lose_a_worker(simulation: Person) -> set[str]:
     return {machine.name for machine in simulation.machines()} - before
 
 
-def test_a_machine_set_ignores_the_pause_of_its_deployment(rolling: Person) -> None:
+def test_machine_set_still_creates_machines_when_only_its_machine_deployment_is_paused(rolling: Person) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
     assert lose_a_worker(rolling)
 
@@ -70,7 +70,7 @@ def test_brake_also_pauses_a_machine_that_is_being_updated_in_place(rolling: Per
     assert PAUSED_ANNOTATION not in updating.annotations
 
 
-def test_no_machine_is_created_between_brake_and_release(rolling: Person) -> None:
+def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(rolling: Person) -> None:
     assert brake(rolling) == []
     assert lose_a_worker(rolling) == set()
 
@@ -80,7 +80,7 @@ def test_no_machine_is_created_between_brake_and_release(rolling: Person) -> Non
     assert unbraked(poller(rolling).poll()) == ()
 
 
-def test_brake_pauses_machine_sets_of_a_manually_paused_deployment_and_release_keeps_the_manual_pause(
+def test_brake_also_stops_a_manually_paused_deployment_and_the_release_command_leaves_it_paused(
     rolling: Person,
 ) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
@@ -182,7 +182,9 @@ def test_release_restores_the_annotations_to_their_state_before_brake(rolling: P
 
 
 @pytest.mark.parametrize("value", ["true", "", "disk swap", f"{pause.OURS}a colleague"])
-def test_release_keeps_pause_annotation_overwritten_after_it_was_read(rolling: Person, value: str) -> None:
+def test_release_does_not_remove_a_pause_annotation_that_someone_else_has_just_changed(
+    rolling: Person, value: str
+) -> None:
     brake(rolling)
     ours, record = pauses(rolling)[-1], rolling.pool(WORKERS)
     record.annotations[PAUSED_ANNOTATION] = value
@@ -192,7 +194,7 @@ def test_release_keeps_pause_annotation_overwritten_after_it_was_read(rolling: P
     assert record.annotations[PAUSED_ANNOTATION] == value
 
 
-def test_release_keeps_a_manual_pause_that_is_set_between_its_read_and_its_write(
+def test_release_command_does_not_remove_a_pause_that_a_user_sets_concurrently(
     rolling: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     brake(rolling)
@@ -244,5 +246,5 @@ def test_pause_owner_is_derived_from_annotations_and_field_managers(
     assert pause.braked_by({"kind": kind, "metadata": metadata}) == by
 
 
-def test_api_client_user_agent_matches_the_field_manager_by_which_release_recognizes_its_pauses() -> None:
+def test_user_agent_of_the_api_client_matches_the_field_manager_that_the_release_command_looks_for() -> None:
     assert calls._USER_AGENT.partition("/")[0] == pause.FIELD_MANAGER

@@ -70,7 +70,7 @@ def test_run_without_timeline_has_no_count_of_replaced_machines() -> None:
 
 
 @pytest.mark.parametrize("newer_template", [False, True])
-def test_report_counts_a_replaced_machine_that_an_earlier_release_left_out_of_its_own_count(
+def test_report_corrects_the_count_of_replaced_machines_if_an_earlier_release_missed_one(
     newer_template: bool,
 ) -> None:
     """With a newer WorkflowTemplate and an older image, the `events` output is present but has its empty default."""
@@ -125,7 +125,7 @@ def told(*said: Line) -> list[list[tuple[str, State, float]]]:
     return [[(s.machine, s.state, s.time / timedelta(minutes=1)) for s in slot.spans] for slot in found]
 
 
-def test_legacy_timeline_pairs_a_new_machine_with_the_deleted_machine_that_it_replaces() -> None:
+def test_log_of_an_earlier_release_is_parsed_so_that_each_new_machine_follows_the_one_it_replaces() -> None:
     found = told(
         counted(0, 3), counted(1, 2, "w-1"), counted(3, 2), counted(4, 2, down="w-4"), counted(10, 3),
         counted(11, 2, "w-2", "w-2"),
@@ -136,12 +136,12 @@ def test_legacy_timeline_pairs_a_new_machine_with_the_deleted_machine_that_it_re
     ]
 
 
-def test_legacy_timeline_pairs_a_new_machine_with_one_already_gone_rather_than_one_still_deleting() -> None:
+def test_in_an_earlier_releases_log_a_new_machine_replaces_one_that_is_gone_not_one_still_deleting() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
 
-def test_existing_machine_that_fails_is_not_treated_as_a_replacement() -> None:
+def test_report_shows_an_old_machine_that_fails_as_down_and_not_as_a_new_machine() -> None:
     found = told(counted(0, 3), counted(1, 2, "w-1"), counted(2, 2), counted(3, 1, down="w-3"), counted(4, 2))
     assert found[1] == [("w-3", State.DOWN, 1), ("w-3", State.READY, 56)]
     assert found[0][-1] == ("w-1", State.ABSENT, 58)
@@ -160,7 +160,7 @@ def test_unreachable_machine_does_not_count_as_down() -> None:
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_machine_omitted_from_a_truncated_name_list_in_a_legacy_timeline_keeps_its_state() -> None:
+def test_machine_keeps_its_state_if_an_old_releases_log_line_cuts_its_name_from_a_long_list() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 
@@ -188,7 +188,7 @@ def test_reason_for_a_slow_machine_deletion_is_extracted_from_a_legacy_timeline_
     ]  # fmt: skip
 
 
-def test_machine_deleted_before_timeline_gap_is_not_paired_with_a_later_one() -> None:
+def test_report_does_not_guess_the_replacement_of_a_machine_deleted_before_a_gap_in_the_log() -> None:
     cut = Line(at=None, step="workers", text="… lines left out: 9 …")
     found = told(counted(1, 2, "w-1"), cut, counted(30, 2, "w-3"), counted(31, 2), counted(32, 2, down="w-6"))
     assert [place[-1][:2] for place in found] == [("w-1", State.UNSEEN), ("w-6", State.STARTING)]

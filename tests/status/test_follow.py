@@ -86,7 +86,7 @@ def test_every_machine_change_is_printed_once() -> None:
     ]
 
 
-def test_status_rate_limit_allows_a_burst_but_throttles_constant_polling_until_the_rollout_progresses() -> None:
+def test_rate_limit_allows_a_burst_of_polls_then_throttles_and_resets_when_the_rollout_progresses() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()

@@ -80,7 +80,9 @@ def rolled(tmp_path_factory: pytest.TempPathFactory) -> Workflow:
 
 
 @pytest.mark.thorough
-def test_machine_replaced_before_the_first_poll_is_counted_by_report_runs_and_the_metric(tmp_path: Path) -> None:
+def test_machine_replaced_before_the_first_poll_is_counted_in_the_report_the_run_list_and_the_metric(
+    tmp_path: Path,
+) -> None:
     simulation = finish(rolling(), tmp_path, queued=150)
     assert pairs(later(stored(simulation))) == [("", "4"), *PAIRS[1:]]
     assert counts(simulation) == {3}
@@ -101,7 +103,9 @@ def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_even
 
 
 @pytest.mark.thorough
-def test_dropped_events_do_not_change_the_replaced_count(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_number_of_replaced_machines_stays_correct_when_the_event_log_overflows(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setitem(event_log.SHARES, MachineChanged.type, 0.2)
     simulation = finish(rolling(), tmp_path)
     assert later(stored(simulation)).missing
@@ -138,7 +142,9 @@ def test_report_works_for_an_older_workflow_template_without_the_events_output(r
     assert found.log
 
 
-def test_report_still_counts_replaced_machines_without_the_exit_hooks_replaced_output(rolled: Workflow) -> None:
+def test_report_counts_replaced_machines_even_if_the_workflow_lacks_the_output_with_that_count(
+    rolled: Workflow,
+) -> None:
     assert later(edited(rolled, "replaced", lambda _: None)).replaced == 3
 
 
@@ -175,17 +181,17 @@ def test_report_pairs_a_new_machine_only_with_a_deleted_machine_of_the_same_pool
     assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
 
 
-def test_machine_already_starting_at_first_poll_is_not_paired_with_deleting_one() -> None:
+def test_machine_already_starting_at_the_first_poll_is_not_taken_as_the_successor_of_a_deleting_one() -> None:
     found = paired(Started(after(0)), change(0, "a-2", State.DELETING), change(0, "a-4", State.STARTING))
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_after_a_step_retry_deleting_machines_count_as_gone_and_down_ones_as_ready_unless_logged_again() -> None:
+def test_after_a_step_restart_deleting_machines_are_assumed_gone_and_down_machines_ready() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 
 
-def test_machine_deleted_before_dropped_events_has_unknown_state_and_is_not_paired_with_a_later_one() -> None:
+def test_machine_deleted_before_a_gap_in_the_event_log_is_not_matched_to_a_replacement_after_it() -> None:
     gap = Dropped(after(5), "machine", 30)
     found = paired(
         change(0, "a-1", State.ABSENT), gap, change(8, "a-9", State.ABSENT), change(9, "a-19", State.STARTING)

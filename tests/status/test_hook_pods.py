@@ -32,7 +32,7 @@ def blocked(template: str, path: str) -> Run:
         ("stage", f"{MACHINE}[1].replace(0)", ""),
     ],
 )
-def test_hook_or_progress_pod_in_image_pull_back_off_is_shown_but_run_is_not_marked_unable_to_start(
+def test_image_pull_back_off_of_a_hook_or_per_machine_pod_is_shown_but_is_not_fatal_to_the_run(
     template: str, path: str, hook: str
 ) -> None:
     found = blocked(template, path)

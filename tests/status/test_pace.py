@@ -61,7 +61,7 @@ def test_usual_durations_are_derived_from_machine_timestamps() -> None:
     assert usual.of(Phase.SETTLING) is None
 
 
-def test_machines_created_together_give_no_replacement_interval() -> None:
+def test_time_between_replacements_is_not_estimated_from_machines_that_were_created_together() -> None:
     together = [machine(f"w-{n}", created_at=after(n), ready_since=after(360 + n)) for n in (1, 2, 3)]
     assert pace(together) == Pace(None, 6 * MINUTE, 3)
 
@@ -89,7 +89,7 @@ FOUR = (pool(WORKERS, replicas=4),)
     [seen(snapshot(*NEW, old("w-7"), pools=FOUR)), seen(snapshot(*NEW), minutes=-15), seen(snapshot())],
     ids=["goes on", "was somebody else's", "nothing was replaced"],
 )
-def test_stored_replacement_durations_are_kept_unless_this_run_completed_a_rollout(poll: Poll) -> None:
+def test_stored_time_estimates_are_not_overwritten_unless_this_run_completed_a_rollout(poll: Poll) -> None:
     assert learnt(BEFORE, poll) == BEFORE
 
 

@@ -193,7 +193,7 @@ def test_untrusted_text_is_escaped_in_markdown_report() -> None:
     assert {len(re.findall(r"(?<!\\)\|", row)) for row in rows} == {7}
 
 
-def test_machine_that_failed_at_last_poll_has_visible_bar_in_html_report() -> None:
+def test_html_timeline_draws_a_visible_bar_for_a_machine_that_went_down_at_the_very_end() -> None:
     last = slots([MachineChanged(NOON, "w-1", State.DOWN, "workers")], NOON)
     text = page(hostile().model_copy(update={"slots": last}))
     assert re.search(r'<rect class="down" [^>]* width="8.0"', text)

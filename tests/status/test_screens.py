@@ -149,7 +149,7 @@ def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
     assert insight.commands == (f"kubectl -n default describe machinedeployment {WORKERS}",)
 
 
-def test_explain_omits_that_the_provider_waits_for_etcd_while_a_control_plane_machine_is_missing() -> None:
+def test_explain_does_not_blame_etcd_health_for_the_delay_while_a_control_plane_machine_is_missing() -> None:
     now = held_up(300)
     short = replace(now.poll.snapshot, machines=now.poll.snapshot.machines[1:])
     assert "Its provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
@@ -167,7 +167,7 @@ def test_queued_run_is_explained_even_if_cluster_is_converged() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("width", [60, 80, 140])
-def test_only_commands_are_wider_than_the_screen(width: int) -> None:
+def test_every_output_line_fits_the_terminal_width_except_kubectl_commands(width: int) -> None:
     lines = list(screen(document(reader(SITUATIONS["breach"]()).poll()), width))
     assert [line for line, _ in lines if len(line) > width and not line.startswith("    kubectl ")] == []
 

@@ -44,7 +44,7 @@ def test_run_creator_is_read_from_argo_creator_label_or_else_from_the_submitted_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_explanation_follows_the_scope_of_the_run_while_both_pools_roll_out(scope: str) -> None:
+def test_explain_describes_the_pool_in_the_runs_scope_when_control_plane_and_workers_both_roll_out(scope: str) -> None:
     simulation = world("healthy")
     supervised(simulation, 3, scope=scope)
     now = reader(simulation).poll()
@@ -81,7 +81,7 @@ def test_status_for_one_scope_lists_only_its_machines() -> None:
     }
 
 
-def test_scale_up_is_no_budget_violation_but_two_machines_down_in_a_later_rollout_are() -> None:
+def test_two_starting_machines_violate_the_budget_in_a_rollout_but_not_in_a_scale_up() -> None:
     simulation = world("converged")
     eyes = reader(simulation)
 

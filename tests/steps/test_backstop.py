@@ -107,7 +107,9 @@ def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, pol
     assert run["metadata"]["labels"]["workflows.argoproj.io/controller-instanceid"] == "platform"
 
 
-def test_control_plane_generation_without_a_run_gets_a_workflow(api: FakeApi, poll: Resync) -> None:
+def test_resync_creates_a_workflow_for_a_control_plane_generation_that_has_had_no_run(
+    api: FakeApi, poll: Resync
+) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
 
@@ -184,7 +186,7 @@ def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll:
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_backstop_starts_no_run_and_suggests_submit_if_the_time_of_the_last_spec_change_is_unknown(
+def test_periodic_resync_suggests_submit_and_starts_no_run_if_the_spec_change_time_is_unknown(
     managers: list[Any], api: FakeApi, poll: Resync
 ) -> None:
     serve(api, control_plane("cp", *managers))
@@ -230,7 +232,9 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("case", FAILURES)
-def test_api_failure_gives_its_exit_code_and_names_the_control_plane(case: str, api: FakeApi, poll: Resync) -> None:
+def test_backstop_exits_with_the_code_of_the_api_error_and_names_the_affected_control_plane(
+    case: str, api: FakeApi, poll: Resync
+) -> None:
     verb, path, answer, code = FAILURES[case]
     serve(api, control_plane("cp"))
     api.replies[verb, path] = answer

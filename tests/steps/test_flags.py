@@ -81,7 +81,7 @@ def test_required_conditions_default_to_empty() -> None:
     assert read_parameters({"clusterName": "x"}).required_conditions == ()
 
 
-def test_handover_grace_of_zero_is_accepted() -> None:
+def test_grace_period_for_overlapping_control_plane_replacements_may_be_zero() -> None:
     assert read_parameters({"clusterName": "x", "handoverGrace": "0s"}).handover_grace.total_seconds() == 0
 
 
@@ -177,7 +177,7 @@ def test_error_for_invalid_value_states_what_is_expected(texts: dict[str, str], 
     assert str(caught.value) == said
 
 
-def test_backstop_command_reads_its_own_parameters_and_ignores_those_of_rollout_steps(tmp_path: Path) -> None:
+def test_periodic_resync_command_reads_its_own_parameters_and_ignores_those_of_rollout_steps(tmp_path: Path) -> None:
     path = file(tmp_path / "p.json", namespaces="default,lab", workflowNamespace="argo", contract="1")
     pod = {"CAPI_ROLLOUT_NODE_NAME": "node-1", "CAPI_ROLLOUT_CLUSTER_NAME": "x"}
 

@@ -83,7 +83,7 @@ def test_watch_event_ends_the_wait_and_only_the_next_poll_rereads_the_changed_ki
     assert world.looks == [{MACHINE}, frozenset()]
 
 
-def test_changes_wait_for_the_rate_limit_and_are_all_read_at_next_poll() -> None:
+def test_watch_events_trigger_one_poll_for_all_changed_kinds_once_the_rate_limit_allows_it() -> None:
     world = Counting({1: MACHINE, 2: CLUSTER}, owes=4)
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True

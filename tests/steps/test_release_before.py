@@ -44,7 +44,7 @@ def test_recorded_template_of_the_previous_release_contains_all_its_steps() -> N
 
 
 @pytest.mark.parametrize("verb", RECORDED["steps"])
-def test_inputs_of_the_previous_template_are_accepted(verb: str, tmp_path: Path) -> None:
+def test_steps_accept_the_inputs_sent_by_the_previous_releases_workflow_template(verb: str, tmp_path: Path) -> None:
     parameters = read_command([verb, str(sent(verb, tmp_path))], {"CAPI_ROLLOUT_NODE_NAME": "w-1"}).parameters
 
     assert isinstance(parameters, Parameters)
@@ -53,7 +53,9 @@ def test_inputs_of_the_previous_template_are_accepted(verb: str, tmp_path: Path)
 
 
 @pytest.mark.parametrize("verb", RECORDED["steps"])
-def test_outputs_that_the_previous_template_collects_are_written(verb: str, tmp_path: Path) -> None:
+def test_steps_still_write_every_output_that_the_previous_releases_workflow_template_expects(
+    verb: str, tmp_path: Path
+) -> None:
     Journal(io.StringIO(), outputs=tmp_path).end(NOW, Result(Exit.DONE, "done", Decision.ROLL))
 
     for name, path in RECORDED["steps"][verb]["outputs"].items():
@@ -71,7 +73,7 @@ ROLLED: dict[str, Any] = {
 }
 
 
-def test_report_step_succeeds_with_the_previous_template_whose_steps_output_no_timeline(tmp_path: Path) -> None:
+def test_report_step_works_with_the_previous_releases_workflow_template_that_has_no_timeline(tmp_path: Path) -> None:
     assert not any("timeline" in step["outputs"] for step in RECORDED["steps"].values())
     simulation = Simulation()
     simulation.put_workflow("run", "uid-1", nodes=ROLLED)

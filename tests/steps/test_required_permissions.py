@@ -91,7 +91,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_failed_preflight_outputs_the_decision_refused_but_a_failed_workers_step_outputs_none() -> None:
+def test_on_failure_only_the_preflight_step_sets_its_decision_output_to_refused() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED

@@ -62,7 +62,7 @@ def test_missing_permission_exits_77_immediately_and_is_named(verb: str, right: 
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
-def test_missing_infrastructure_permission_does_not_fail_preflight_as_forbidden(verb: str) -> None:
+def test_preflight_does_not_require_rbac_permissions_on_infrastructure_machines(verb: str) -> None:
     """Infrastructure permissions are not required at startup: the kinds are read from the cluster and may change
     mid-run.
     """
@@ -118,7 +118,9 @@ def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
 
 
 @pytest.mark.parametrize(("away", "code"), [(0, Exit.CONTRACT), (60, Exit.UNREACHABLE)])
-def test_persistently_malformed_object_exits_78_unless_api_was_also_unreachable(away: int, code: Exit) -> None:
+def test_object_that_stays_malformed_exits_78_but_an_api_outage_meanwhile_takes_precedence(
+    away: int, code: Exit
+) -> None:
     simulation = rolling()
     simulation.cluster.annotations["note"] = 1  # type: ignore[assignment]
     simulation.at(60, lambda: faults.cut_management(simulation, away))

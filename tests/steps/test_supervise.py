@@ -81,13 +81,15 @@ def test_loop_polls_until_a_verdict_has_an_exit_code(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize("relist", [True, False])
-def test_verdict_can_request_a_relist_of_every_kind(relist: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_next_poll_relists_every_kind_if_the_previous_decision_asks_for_it(
+    relist: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     world = World()
     supervised(world, monkeypatch, replace(WAITS, relist=relist), Verdict(Exit.DONE, "done"))
     assert world.looks == [world.kinds if relist else frozenset()]
 
 
-def test_progress_resets_the_poll_rate_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_poll_rate_limit_is_reset_when_the_rollout_makes_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     """A rollout is polled often while machines are replaced, and rarely while it is stuck."""
     world = World()
 

@@ -24,7 +24,7 @@ def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template_exp
 
 
 @pytest.mark.parametrize("code", Exit)
-def test_step_marks_the_approval_suspend_node_as_released_only_if_argo_will_not_retry_the_step(
+def test_step_outputs_the_approval_request_to_cancel_only_if_argo_will_not_retry_the_step(
     tmp_path: Path, code: Exit
 ) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)

@@ -79,7 +79,7 @@ def test_line_larger_than_the_limit_is_truncated() -> None:
     assert (found[0], found[-1]) == ("first", "last")
 
 
-def test_head_and_tail_of_timeline_are_filled_to_the_last_byte() -> None:
+def test_truncated_log_keeps_as_many_first_and_last_lines_as_fit_into_the_byte_limit() -> None:
     """With a limit of 60 bytes, the first and last lines get ten bytes each, including newlines.
 
     The rest is reserved for the "lines left out" marker.

@@ -129,7 +129,7 @@ def test_wrong_machine_answering_at_all_addresses_is_reported_and_its_etcd_statu
     assert found.etcd["uid-cp-1"] == Unanswered(NoAnswer.BROKEN, text)
 
 
-def test_machine_is_unreachable_although_another_answers_at_its_virtual_address(lab: Lab) -> None:
+def test_machine_counts_as_unreachable_even_if_another_machine_answers_at_its_virtual_ip(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1")])
     for answer in (found.machines["uid-cp-1"], found.etcd["uid-cp-1"]):
@@ -139,7 +139,7 @@ def test_machine_is_unreachable_although_another_answers_at_its_virtual_address(
 
 
 @pytest.mark.thorough
-def test_machine_without_a_node_is_matched_to_the_answering_host_that_belongs_to_no_other_machine(lab: Lab) -> None:
+def test_machine_without_a_node_skips_an_address_at_which_another_machine_answers(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     lab.machine("cp-3", "127.0.0.3", member=0xC3)
     found = lab.client().ask([target("", "127.0.0.9", "127.0.0.3"), target("cp-2", "127.0.0.9")])

@@ -33,7 +33,7 @@ WHOLE = TALOS.public_bytes(Encoding.DER)
 
 
 @pytest.mark.parametrize("kind", TYPES)
-def test_every_role_is_read_in_each_asn1_string_type(kind: _ASN1Type) -> None:
+def test_talos_roles_are_read_from_the_certificate_subject_in_every_asn1_string_type(kind: _ASN1Type) -> None:
     """Roles must be read in every ASN.1 string type, because an overlooked one could be os:admin."""
     roles = ["os:operator", "os:admin", "o" * 64]
     subject = name(*(x509.NameAttribute(ROLE, role, kind) for role in roles), x509.NameAttribute(NAME, "Zürich"))
@@ -77,7 +77,7 @@ def test_truncated_certificate_raises_value_error() -> None:
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")  # cryptography reads some irregular certificates with a warning
-def test_corrupted_byte_raises_nothing_but_value_error() -> None:
+def test_certificate_with_a_corrupted_byte_either_parses_or_raises_value_error() -> None:
     """A corrupted certificate must raise only ValueError, because unknown servers can send arbitrary bytes."""
     for at in range(len(WHOLE)):
         for wrong in (0x00, 0x03, 0x30, 0x7F, 0x80, 0x84, 0xFF):

@@ -126,5 +126,7 @@ def test_certificate_required_alert_is_distinguished_from_other_errors(error: Ex
 
 
 @pytest.mark.parametrize("certificate", [None, b"", b"no certificate"])
-def test_server_without_parsable_certificate_is_not_classified(certificate: bytes | None) -> None:
+def test_reason_for_a_tls_failure_stays_unknown_if_the_servers_certificate_cannot_be_parsed(
+    certificate: bytes | None,
+) -> None:
     assert _judge(certificate, wants=False) is None

@@ -90,7 +90,7 @@ STRANGERS = [
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_server_that_is_no_talos_machine_of_this_cluster_is_classified_as_foreign_and_described(
+def test_server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details(
     lab: Lab, put: Place, seen: str
 ) -> None:
     put(lab, HOME)
@@ -100,7 +100,9 @@ def test_server_that_is_no_talos_machine_of_this_cluster_is_classified_as_foreig
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_machine_is_unreachable_despite_foreign_server_at_its_other_address(lab: Lab, put: Place, seen: str) -> None:
+def test_machine_counts_as_unreachable_even_if_an_unrelated_server_answers_at_one_of_its_addresses(
+    lab: Lab, put: Place, seen: str
+) -> None:
     put(lab, "127.0.0.2")
     answer = asked(lab, "127.0.0.2", HOME)
     assert answer.why is NoAnswer.UNREACHABLE
@@ -110,7 +112,9 @@ def test_machine_is_unreachable_despite_foreign_server_at_its_other_address(lab:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_machine_answer_is_used_despite_foreign_server_at_its_other_address(lab: Lab, put: Place, seen: str) -> None:
+def test_machines_answer_is_used_even_if_an_unrelated_server_listens_at_its_other_address(
+    lab: Lab, put: Place, seen: str
+) -> None:
     put(lab, HOME)
     lab.machine("cp-1", "127.0.0.2")
     assert isinstance(lab.client().ask([target("cp-1", HOME, "127.0.0.2")]).machines["uid-cp-1"], Answer)
@@ -157,7 +161,7 @@ def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual
 
 
 @pytest.mark.thorough
-def test_hanging_server_with_unknown_ca_is_reported_as_maintenance_mode_or_another_clusters_machine(lab: Lab) -> None:
+def test_silent_server_with_an_unknown_ca_is_reported_as_in_maintenance_mode_or_in_another_cluster(lab: Lab) -> None:
     """The server hangs after the handshake, so it is unknown whether it requires a client certificate."""
     tls = context(Authority().machine(HOME), None)
     lab.machines.misbehave(HOME, lambda secure, over: said(secure, over, b""), tls)
@@ -182,7 +186,7 @@ def test_a_client_certificate_of_another_authority_is_denied(lab: Lab) -> None:
     assert says(answer.text, HOME, "client certificate", "TLSV1_ALERT_UNKNOWN_CA")
 
 
-def test_a_client_certificate_that_has_expired_for_the_machine_is_denied(lab: Lab) -> None:
+def test_machine_denies_a_client_certificate_that_has_expired_by_the_machines_clock(lab: Lab) -> None:
     """The client certificate is valid by the client's clock but expired by the machine's, which is two days ahead."""
     old = lab.authority.client(["os:operator"], NOW - 9 * DAY, NOW - DAY)
     lab.file.write_text(talosconfig(lab.authority, client=old))

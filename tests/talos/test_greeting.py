@@ -34,7 +34,9 @@ def test_partial_settings_frame_is_not_yet_a_greeting(length: int) -> None:
         ("010002 04 00 00000000", False),
     ],
 )
-def test_only_valid_settings_frame_on_stream_0_is_a_greeting(header: str, greeting: bool) -> None:
+def test_only_a_valid_settings_frame_on_stream_0_is_accepted_as_the_http2_server_preface(
+    header: str, greeting: bool
+) -> None:
     said = bytes.fromhex(header)
     if greeting:
         assert greets(said) is True

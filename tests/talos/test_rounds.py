@@ -76,7 +76,7 @@ def test_talos_call_and_certificate_inspection_both_end_at_the_per_machine_deadl
 @pytest.mark.parametrize(
     ("why", "looked_at"), [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)]
 )
-def test_second_connection_to_inspect_the_certificate_is_made_only_if_its_ca_is_unknown(
+def test_client_reconnects_to_inspect_a_server_certificate_only_if_its_ca_is_unknown(
     why: NoAnswer, looked_at: bool, silent: socket.socket, port: int
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)

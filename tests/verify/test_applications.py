@@ -134,7 +134,7 @@ def test_source_is_detected_as_kustomization_chart_or_plain_directory(
         ("", "", []),
     ],
 )
-def test_files_come_from_source_sources_or_hydrator_and_external_ones_are_noted(
+def test_application_reads_files_from_each_kind_of_source_field_and_external_sources_are_noted(
     spec: str, expected: str, elsewhere: list[str], tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, spec, LAB)
@@ -192,7 +192,7 @@ def shown(found: list[Finding], folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("case", SAID)
-def test_plugin_jsonnet_misplaced_option_or_duplicate_is_reported_if_source_has_cluster_api_objects(
+def test_source_with_cluster_api_objects_is_checked_for_plugins_jsonnet_bad_options_and_duplicates(
     case: str, tmp_path: Path
 ) -> None:
     options, files, expected = SAID[case]
@@ -234,7 +234,9 @@ def test_missing_component_is_reported_unless_ignore_missing_components_is_set(
         ("path: lab, kustomize: {namePrefix: x}", "kustomize:"),
     ],
 )
-def test_each_source_problem_is_reported_at_its_line(source: str, line: str, tmp_path: Path) -> None:
+def test_each_problem_in_an_applications_source_is_reported_at_its_yaml_line(
+    source: str, line: str, tmp_path: Path
+) -> None:
     tree = tree_of(tmp_path, f"source: {{{source}}}", MACHINES, (REPOSITORY,))
     places = [each.place for each in application(tree).problems] + [each.at.place for each in tree.elsewhere]
     assert list(map(line_at, places)) == [line]

@@ -49,7 +49,9 @@ TEMPLATES: dict[str, tuple[str, str, list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TEMPLATES)
-def test_template_generates_expected_names_folders_and_destinations(case: str, tmp_path: Path) -> None:
+def test_application_set_generates_applications_with_the_expected_names_folders_and_destinations(
+    case: str, tmp_path: Path
+) -> None:
     generator, template, expected = TEMPLATES[case]
     applications = made(tree_of(tmp_path, generator, template))
     shown = [(each.label.removeprefix("Application "), each.folder, *each.realm.split()) for each in applications]
@@ -67,7 +69,7 @@ def test_template_generates_expected_names_folders_and_destinations(case: str, t
     ],
 )
 @pytest.mark.parametrize("several", [True, False])
-def test_source_options_with_unresolved_variables_are_reported_if_source_has_cluster_api_objects(
+def test_unresolved_variable_in_source_options_is_reported_only_if_the_source_has_cluster_api_objects(
     options: str, more: str, expected: list[str], several: bool, tmp_path: Path
 ) -> None:
     """Source options that contain unresolved template variables are ignored when the source's objects are validated."""

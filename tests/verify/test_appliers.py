@@ -60,7 +60,7 @@ def test_changes_made_by_application_source_options_are_validated(
     assert said(written(tmp_path, KUSTOMIZED | config | {"apps/app.yaml": app})) == expected
 
 
-def test_error_in_an_unused_file_becomes_a_warning_if_an_application_deploys_other_cluster_files(
+def test_error_in_a_file_is_only_a_warning_if_argo_cd_deploys_other_files_but_not_that_one(
     tmp_path: Path,
 ) -> None:
     sample = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")

@@ -68,7 +68,7 @@ def test_health_check_of_each_argo_cd_is_validated_separately(
     assert at(tmp_path, tree(wrong)) == {expected.format(wrong)}
 
 
-def test_every_argo_cd_needs_the_health_check_if_it_is_unclear_which_one_deploys_the_cluster(tmp_path: Path) -> None:
+def test_all_argo_cd_instances_need_the_health_check_if_any_of_them_might_deploy_the_cluster(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"b/cm.yaml"}
 
@@ -131,7 +131,7 @@ def test_kustomize_build_options_come_from_the_responsible_argo_cd(tmp_path: Pat
     assert (found.place.path, str(found.level)) == (f"{tmp_path}/south/s/g.yaml", "warning")
 
 
-def test_only_argocd_cm_in_the_tree_is_checked_even_if_it_is_in_an_unrelated_folder(tmp_path: Path) -> None:
+def test_repository_with_a_single_argocd_cm_has_it_checked_whichever_folder_it_is_in(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "far/away/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"far/away/cm.yaml"}
     others = {"lab/other.yaml": MISSING.replace("argocd-cm", "other"), "lab/s.yaml": MISSING.replace("ConfigMap", "X")}
@@ -144,6 +144,6 @@ def test_application_is_matched_to_an_argo_cd_by_its_own_file_path_not_its_paren
     assert at(tmp_path, files) == set()
 
 
-def test_plain_folder_is_matched_to_nearest_argo_cd_regardless_of_namespace(tmp_path: Path) -> None:
+def test_folder_without_an_application_uses_the_nearest_argocd_cm_whatever_its_namespace(tmp_path: Path) -> None:
     files = {"a/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING.replace(", namespace: argocd", "")}
     assert at(tmp_path, files) == set()

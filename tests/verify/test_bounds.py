@@ -65,7 +65,9 @@ MANY: dict[str, tuple[object, str, int, dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("kind", MANY)
-def test_tree_exceeding_a_size_limit_exits_2(kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_2_if_the_repository_exceeds_a_size_limit(
+    kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     module, limit, most, tree, text = MANY[kind]
     monkeypatch.setattr(module, limit, most)
     code, said_ = run(written(tmp_path, tree), monkeypatch)
@@ -148,7 +150,7 @@ def test_excessive_nesting_built_by_patches_exits_2(tmp_path: Path, monkeypatch:
     assert (code, "in each other" in said_) == (2, True)
 
 
-def test_base_reached_by_a_million_paths_gives_a_bounded_number_of_findings(tmp_path: Path) -> None:
+def test_kustomize_base_that_is_included_in_a_million_ways_gives_only_a_few_dozen_findings(tmp_path: Path) -> None:
     """Each of 20 levels of kustomizations includes the next in two ways, giving 2**20 paths to the last base."""
     tree = {
         f"{name}{i}/kustomization.yaml": f"resources: [../a{i + 1}, ../b{i + 1}]\n" for i in range(20) for name in "ab"

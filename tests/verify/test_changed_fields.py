@@ -36,7 +36,9 @@ def test_first_changed_field_of_an_immutable_machine_template_is_reported_with_i
 @pytest.mark.parametrize(
     ("since", "command"), [("HEAD", "git diff HEAD -- "), ("origin/main", "git diff --merge-base origin/main -- ")]
 )
-def test_suggested_git_diff_matches_the_comparison_base(since: str, command: str, tmp_path: Path) -> None:
+def test_suggested_git_diff_command_compares_against_the_same_commit_as_verify(
+    since: str, command: str, tmp_path: Path
+) -> None:
     """Later commits on the base branch are not changes of this branch, so the diff uses the merge base."""
     (found,) = compared(tmp_path, {"x.yaml": f"{HEAD}  a: 1\n"}, {"x.yaml": f"{HEAD}  a: 2\n"}, since)
     assert found.next == f"{command}{tmp_path}/x.yaml"
@@ -79,7 +81,7 @@ def test_pools_that_roll_at_once_are_named_with_the_command_that_shows_the_chang
     assert {each.next for each in found} == {f"git diff HEAD -- {tmp_path}/x.yaml"}
 
 
-def test_rollout_after_date_that_only_moves_to_its_v1beta2_field_does_not_count_as_a_rollout(tmp_path: Path) -> None:
+def test_moving_rollout_after_to_its_v1beta2_field_with_the_same_date_starts_no_rollout(tmp_path: Path) -> None:
     """Moving `rolloutAfter` to `rollout.after` starts no rollout. A new date does, and is reported at the new field."""
     storage, workers = (part(name) for name in ("storage", "workers"))
     old = storage.replace("  strategy:", "  rolloutAfter: '2026-01-01T00:00:00Z'\n  strategy:")
@@ -126,7 +128,7 @@ def test_object_keeps_its_identity_when_default_namespace_is_made_explicit(by: s
     assert found.rule == "immutable"
 
 
-def test_parallel_rollout_is_detected_across_explicit_and_implicit_namespace(tmp_path: Path) -> None:
+def test_parallel_rollout_is_detected_even_if_one_pool_gets_its_namespace_from_the_application(tmp_path: Path) -> None:
     pools = "---\n".join(part(pool) for pool in POOLS).replace("  namespace: default\n", "", 1)
     before = {"x.yaml": pools, "by.yaml": application("x", "path: .", destination="namespace: default")}
     found = compared(tmp_path, before, {"x.yaml": pools.replace("v1.36.1", "v1.36.2")})

@@ -106,7 +106,7 @@ def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
     assert [why.split()[0] for why in change.why] == [field]
 
 
-def test_kubeadm_updates_coredns_without_replacing_machines(tmp_path: Path) -> None:
+def test_plan_reports_no_machine_replacement_for_a_coredns_change_in_a_kubeadm_control_plane(tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("dns-1", "dns-2")}))
     assert (found.clusters, found.unread) == ((), ())
 

@@ -88,7 +88,7 @@ def test_symlink_is_followed_only_to_a_readable_target_within_the_tree(
         assert known.text(f"{tree}/x.yaml") == (None if target == ".." else "a: 1\n")
 
 
-def test_files_outside_the_folder_are_read_only_within_the_repository(tmp_path: Path) -> None:
+def test_file_outside_the_verified_folder_is_read_unless_it_is_also_outside_the_repository(tmp_path: Path) -> None:
     written(tmp_path, {"repo/lab/x.yaml": "", "repo/base.yaml": "a: 1\n", "outside.yaml": "b: 1\n"})
     within, alone = Worktree(f"{tmp_path}/repo"), Worktree()
     for tree in (within, alone):

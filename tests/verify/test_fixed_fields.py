@@ -115,7 +115,7 @@ LABELS = "  template:\n    metadata: {{labels: {{{0}}}}}\n"
         ("", "pool: a", "", False),
     ],
 )
-def test_changed_selector_must_match_the_existing_machines(
+def test_verify_reports_a_changed_selector_that_no_longer_matches_the_existing_machines(
     had: str, old: str, new: str, lost: bool, tmp_path: Path
 ) -> None:
     """A selector that matches no existing Machine is an error: the API server accepts it, and Cluster API would create

@@ -121,7 +121,7 @@ ELSEWHERE: dict[str, tuple[str, list[str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", ELSEWHERE)
-def test_missing_path_is_an_error_if_flux_tracks_a_branch_of_this_repository_else_noted_as_external(
+def test_missing_flux_path_is_an_error_only_if_the_source_is_a_branch_of_this_repository(
     case: str, tmp_path: Path
 ) -> None:
     by, problems, elsewhere = ELSEWHERE[case]
@@ -169,7 +169,7 @@ WRITTEN: dict[str, tuple[str, str]] = {
 
 @pytest.mark.parametrize("kustomized", [True, False])
 @pytest.mark.parametrize("case", WRITTEN)
-def test_flux_names_patches_components_and_metadata_are_applied_to_the_build(
+def test_flux_kustomization_applies_its_name_prefix_suffix_patches_components_and_metadata(
     case: str, kustomized: bool, tmp_path: Path
 ) -> None:
     more, expected = WRITTEN[case]

@@ -32,7 +32,9 @@ def test_flux_must_not_wait_for_machine_deployments(workers: str, line: str, tmp
 
 
 @pytest.mark.parametrize("field", ["wait: true", "healthChecks: [{kind: MachineDeployment}]"])
-def test_flux_wait_or_health_checks_field_is_reported_at_its_line(field: str, tmp_path: Path) -> None:
+def test_flux_kustomization_that_waits_for_workers_before_the_control_plane_is_reported_at_that_line(
+    field: str, tmp_path: Path
+) -> None:
     steps = STEP.format("a", field) + STEP.format("b", "dependsOn: [{name: a}]")
     found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, health)
     assert {(each.object, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}

@@ -32,14 +32,14 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
-def test_error_stays_an_error_if_an_unrendered_chart_or_resource_set_may_deploy_the_file(
+def test_error_is_not_downgraded_to_a_warning_if_an_unrendered_chart_or_resource_set_may_deploy_the_file(
     files: dict[str, str], level: str, tmp_path: Path
 ) -> None:
     found = told(written(tmp_path, files | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}), "strategy")
     assert {each for each, _ in found} == {level}
 
 
-def test_error_in_a_file_becomes_a_warning_once_rendering_the_chart_shows_that_nothing_deploys_it(
+def test_error_in_a_manifest_is_only_a_warning_if_the_rendered_chart_does_not_deploy_it(
     tmp_path: Path,
 ) -> None:
     (helm := tmp_path / "helm").write_text("#!/bin/sh\n")

@@ -87,7 +87,7 @@ def test_git_ignored_generator_input_is_an_error_only_if_an_application_builds_i
 
 
 @pytest.mark.thorough
-def test_error_is_located_at_ignored_file_if_flux_generates_the_kustomization(tmp_path: Path) -> None:
+def test_build_error_points_at_the_git_ignored_file_when_flux_generates_the_kustomization(tmp_path: Path) -> None:
     files = {f"top/{path}": text for path, text in KUSTOMIZED.items()}
     files |= {"by.yaml": flux("top", "top"), ".gitignore": "all.yaml\n"}
     found = report(committed(written(tmp_path, files))).findings

@@ -90,7 +90,7 @@ WARNINGS = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("name", "twin"), list(twins()))
-def test_each_broken_variant_is_reported_at_the_broken_line(
+def test_each_deliberately_broken_example_repository_is_reported_at_the_broken_line(
     name: str, twin: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rule = twin.partition(".")[0]

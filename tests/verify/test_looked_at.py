@@ -91,7 +91,9 @@ HABITS: dict[str, tuple[dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("habit", HABITS)
-def test_each_repository_pattern_gives_the_expected_findings(habit: str, tmp_path: Path) -> None:
+def test_verify_gives_the_expected_findings_for_each_pattern_from_real_gitops_repositories(
+    habit: str, tmp_path: Path
+) -> None:
     files, expected = HABITS[habit]
     git(written(tmp_path, RIGHT | files), "init", "-q")
     git(tmp_path, "remote", "add", "origin", REPOSITORY)
@@ -137,7 +139,9 @@ def test_comma_in_helm_parameter_value_is_escaped(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_changed_chart_template_is_compared_with_its_committed_version(tmp_path: Path) -> None:
+def test_verify_detects_an_immutable_field_changed_in_a_helm_chart_template_since_the_last_commit(
+    tmp_path: Path,
+) -> None:
     files = {"chart/Chart.yaml": "name: x\n", "chart/templates/all.yaml": CLUSTER}
     helm = written(tmp_path, files | {"helm": '#!/bin/sh\ncat "$5/templates/all.yaml"\n'}) / "helm"
     helm.chmod(0o755)

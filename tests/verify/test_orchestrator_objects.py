@@ -71,7 +71,7 @@ EVENT = "    tcp-upsert: "
         ("capi-rollout", "backup", 0),
     ],
 )
-def test_machine_deployment_event_is_an_error_only_if_it_triggers_the_orchestrator(
+def test_event_source_may_watch_machine_deployments_unless_those_events_start_the_rollout_workflow(
     source: str, sensor: str, expected: int, tmp_path: Path
 ) -> None:
     text = OURS.replace(EVENT, f"    workers: {MACHINES}\n{EVENT}").replace(

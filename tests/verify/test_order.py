@@ -77,7 +77,7 @@ def test_sync_wave_of_a_pool_without_cluster_name_is_still_compared_with_the_con
     ] * 2
 
 
-def test_pool_whose_config_template_is_deployed_only_to_other_clusters_gives_one_ordering_finding(
+def test_pool_is_reported_once_if_its_talos_config_template_is_deployed_only_to_other_clusters(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate is deployed to two other clusters, but not to the cluster that gets the pool."""

@@ -29,7 +29,7 @@ def test_repository_path_resolves_when_verifying_root_subfolder_or_parent(tmp_pa
     assert Places(f"{top}/clusters/a", paths, None, ()).path_of(paths[0], "./clusters/a/x*") == "clusters/a/x.yaml"
 
 
-def test_folder_is_resolved_by_path_suffix_if_unambiguous(tmp_path: Path) -> None:
+def test_folder_is_found_by_the_end_of_its_path_if_only_one_folder_matches(tmp_path: Path) -> None:
     """Suffix matching is needed because the verified folder may be a partial copy of the repository, or be nested
     deeper.
     """

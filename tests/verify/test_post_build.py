@@ -98,7 +98,7 @@ def test_invalid_variable_syntax_is_a_build_error_only_with_substitution_enabled
     assert said(written(tmp_path, files | {"lab/all.yaml": CLUSTER + off})) == set()
 
 
-def test_variables_from_an_unreadable_secret_stay_unresolved_and_are_recorded_for_cluster_api_objects() -> None:
+def test_variables_from_an_unreadable_secret_are_left_unsubstituted_and_marked_as_unknown() -> None:
     (entry,) = documents("{kind: Secret, name: s}", "f")
     (known,) = documents("spec: {postBuild: {substitute: {A: x}}}", "f")
     (pool, other) = documents(

@@ -137,7 +137,9 @@ def test_external_chart_is_noted_and_not_rendered(spec: str, what: str, helm: Pa
         (f"{OWN}}}}}, valuesFrom: [{{kind: Secret, name: v}}]", "- kind: Secret"),
     ],
 )
-def test_external_chart_or_values_are_reported_at_their_line(spec: str, line: str, helm: Path, tmp_path: Path) -> None:
+def test_helm_chart_or_values_from_outside_the_repository_are_reported_at_the_line_that_refers_to_them(
+    spec: str, line: str, helm: Path, tmp_path: Path
+) -> None:
     head = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: --x}\n"
     (found,) = loaded(
         tmp_path / "tree", CHART | {"by.yaml": unfolded(f"{head}spec: {{{spec}}}\n")}, helm=helm

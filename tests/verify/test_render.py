@@ -18,7 +18,7 @@ REPORT = Report((WRONG, ODD), files=1, objects=2, unseen="no git", fetch="git fe
 
 
 @pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensor"}])
-def test_a_warning_differs_from_an_error_in_its_level_alone(command: dict[str, str]) -> None:
+def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(command: dict[str, str]) -> None:
     about = ("lock", "Sensor s", Place("x.yaml", 3), "takes no lock")
     assert warning(*about, **command) == replace(finding(*about, **command), level=Level.WARNING)
 

@@ -179,7 +179,7 @@ def test_corrupt_git_object_raises_without_leaking_gits_stderr(
 
 
 @pytest.mark.thorough
-def test_only_unchanged_files_are_the_same_in_two_commits(tmp_path: Path) -> None:
+def test_comparing_two_commits_tells_unchanged_files_from_changed_and_new_ones(tmp_path: Path) -> None:
     committed(written(tmp_path, {"same": "1", "changed": "1"}))
     committed(written(tmp_path, {"changed": "2", "new": "1"}))
     with closing(Repository(str(tmp_path))) as repository:

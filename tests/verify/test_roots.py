@@ -103,7 +103,7 @@ TREES: dict[str, tuple[dict[str, str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_nested_application_or_kustomization_is_listed_once_for_each_way_that_it_reaches_a_cluster(
+def test_nested_application_or_kustomization_is_listed_once_per_chain_of_parents_that_deploys_it(
     case: str, tmp_path: Path
 ) -> None:
     files, expected = TREES[case]

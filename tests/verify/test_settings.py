@@ -27,7 +27,9 @@ def test_excluded_files_are_skipped_and_counted(pattern: str, tmp_path: Path, mo
     assert (result.exit_code, "1 file excluded" in result.stderr) == (0, True)
 
 
-def test_settings_file_excludes_files_without_a_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_skips_files_excluded_in_its_settings_file_without_needing_the_exclude_flag(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN})
     assert run(tmp_path, monkeypatch, ".").exit_code == 3
     written(tmp_path, {FILE: "exclude: [samples]\n"})

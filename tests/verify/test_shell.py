@@ -13,7 +13,7 @@ from workflows.verify import shell
         ("X\n b~'\\ü\udcff", r"$'X\x0a b~\x27\x5c\xc3\xbc\xff'"),
     ],
 )
-def test_word_gets_the_simplest_safe_quoting(text: str, word: str) -> None:
+def test_shell_argument_gets_the_simplest_safe_quoting(text: str, word: str) -> None:
     assert shell.word(text) == word
 
 

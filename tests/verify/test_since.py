@@ -120,7 +120,7 @@ def test_mutable_fields_of_metal3_machine_template_may_change(
         ("url: a}, more: x", "url: a}", {("immutable", "error")}),
     ],
 )
-def test_null_and_absent_fields_are_equal_but_any_other_template_difference_is_an_immutable_change(
+def test_any_change_to_an_immutable_template_is_an_error_except_between_a_null_and_an_absent_field(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     before, after = ({"m.yaml": METAL3.replace("url: a}", each)} for each in (old, new))

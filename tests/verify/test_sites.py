@@ -48,7 +48,7 @@ def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str,
     ],
     ids=["cluster", "a-pool-that-kept-its-name", "argo-cd", "other-settings", "orchestrator", "application", "flux"],
 )
-def test_top_level_applications_imply_two_clusters_if_both_deploy_an_object_that_is_unique_per_cluster(
+def test_verify_assumes_two_management_clusters_if_two_applications_deploy_the_same_singleton_object(
     kind: str, each: str, more: dict[str, str], expected: bool, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": each for side in SIDES}
@@ -56,7 +56,7 @@ def test_top_level_applications_imply_two_clusters_if_both_deploy_an_object_that
 
 
 @pytest.mark.parametrize("kind", ["argo", "flux"])
-def test_two_top_level_applications_with_the_same_name_in_one_folder_imply_two_clusters(
+def test_verify_assumes_two_management_clusters_if_two_top_level_applications_have_the_same_name(
     kind: str, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": POOL for side in SIDES}
@@ -114,7 +114,7 @@ def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -
     assert not twice(tmp_path), "it may be a third cluster"
 
 
-def test_suspended_kustomization_does_not_imply_a_second_cluster(tmp_path: Path) -> None:
+def test_suspended_flux_kustomization_is_not_taken_as_evidence_of_a_second_management_cluster(tmp_path: Path) -> None:
     """A suspended Flux Kustomization is assumed to be superseded by the one beside it, in the same cluster."""
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     by = {
@@ -143,14 +143,16 @@ def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_firs
     assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/clusters/south/kustomization.yaml")
 
 
-def test_top_level_applications_that_include_different_files_of_one_folder_imply_two_clusters(tmp_path: Path) -> None:
+def test_two_top_level_applications_with_different_files_of_one_folder_count_as_two_clusters(tmp_path: Path) -> None:
     files = {f"clusters/{side}.yaml": CLUSTER for side in SIDES}
     only = "    directory: {{include: {0}.yaml}}\n"
     files |= {f"roots/{side}.yaml": application(side, "path: clusters", only.format(side)) for side in SIDES}
     assert not twice(written(tmp_path, files))
 
 
-def test_top_level_application_redefined_by_a_parent_is_a_duplicate_only_if_the_names_differ(tmp_path: Path) -> None:
+def test_two_applications_that_apply_the_same_objects_are_not_reported_if_they_have_the_same_name(
+    tmp_path: Path,
+) -> None:
     files = {"roots/a.yaml": application("lab"), "roots/b.yaml": application("b", "path: apps")}
     assert not twice(written(tmp_path, KUSTOMIZED | files | {"apps/x.yaml": application("lab")}))
     assert twice(written(tmp_path, {"apps/x.yaml": application("other")}))

@@ -157,7 +157,7 @@ def test_version_compatibility_table_matches_the_talos_source(go_module: Callabl
         ("name: homelab}}}", "name: gone}}}", {("reference", "error")}),
     ],
 )
-def test_surge_size_and_reference_rules_also_apply_to_the_community_talos_providers(
+def test_verify_checks_max_surge_replica_count_and_references_of_a_community_talos_control_plane(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     """The community providers use v1beta1, where the machine template is at another path and references have no

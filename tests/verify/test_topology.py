@@ -198,7 +198,7 @@ OF_POOL = "      - name: one\n"
         ("healthCheck: {remediation: {}}", "", ["lab-one", "lab-two"]),
     ],
 )
-def test_short_node_startup_timeout_in_class_or_topology_gives_a_warning(
+def test_verify_warns_about_a_short_node_startup_timeout_in_a_cluster_class_or_cluster_topology(
     of_class: str, of_pool: str, expected: list[str], tmp_path: Path
 ) -> None:
     files = changed("class.yaml", OF_CLASS, f"{OF_CLASS}      {of_class}\n" if of_class else OF_CLASS)
@@ -291,7 +291,9 @@ def test_class_or_topology_change_that_rolls_out_several_pools_at_once_is_report
 
 
 @pytest.mark.thorough
-def test_unchanged_rollout_date_or_sequential_upgrade_is_no_parallel_rollout(tmp_path: Path) -> None:
+def test_unchanged_rollout_after_or_upgrade_concurrency_of_one_is_not_reported_as_parallel_rollout(
+    tmp_path: Path,
+) -> None:
     """An existing `rollout.after` starts no rollout, and an upgrade concurrency of 1 upgrades one pool at a time."""
     dated = changed(
         "lab.yaml", "        class: small\n", "        class: small\n        rollout:\n          after: x\n"
@@ -303,7 +305,7 @@ def test_unchanged_rollout_date_or_sequential_upgrade_is_no_parallel_rollout(tmp
     assert list(rolled(tmp_path, one, {"lab.yaml": one["lab.yaml"].replace("v1.36.1", "v1.36.2")})) == []
 
 
-def test_change_to_mutable_template_field_still_rolls_out_all_pools_of_a_class(tmp_path: Path) -> None:
+def test_editing_a_mutable_field_of_a_cluster_class_template_rolls_out_all_pools_that_use_it(tmp_path: Path) -> None:
     """Metal3 allows `nodeReuse` to change in place, but Cluster API then copies the template anew, which starts a
     rollout.
     """

@@ -67,7 +67,7 @@ def test_generator_behavior_creates_merges_or_replaces_an_object(
     assert [each.plain["data"] for each in found] == [{"c": "3"}, data]
 
 
-def test_generator_rejects_duplicate_object_missing_merge_target_and_duplicate_key() -> None:
+def test_generator_fails_on_a_duplicate_object_a_duplicate_key_or_a_merge_without_a_target() -> None:
     made = generators.generated("ConfigMap", entry({"name": "x"}), None)
     with pytest.raises(NoFit, match="ConfigMap x exists already"):
         generators.taken_in([item("ConfigMap")], made, "")
@@ -200,7 +200,7 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_merge_patch_always_converts_annotation_values_to_strings_but_labels_only_if_it_has_a_target(
+def test_patch_turns_numeric_annotations_into_strings_and_labels_too_if_it_has_a_target(
     target: Any, labels: Any
 ) -> None:
     patch = entry(

@@ -152,13 +152,13 @@ def test_folders_above_lists_parents_up_to_the_top_of_the_tree(path: str, top: s
     assert list(islice(folders_above(path, top), 9)) == folders
 
 
-def test_settings_of_finds_a_key_at_any_depth_in_any_yaml_document() -> None:
+def test_argo_cd_setting_is_found_at_any_depth_in_any_yaml_document() -> None:
     text = "configs: {cm: {a: 1}}\n---\n- patch: [{a: 2}]\n- a: {a: 3}\n---\nb: a\n"
     found = [each.plain() for each in settings_of(list(documents(text, "values.yaml")), "a")]
     assert found == [1, 2, {"a": 3}, 3]
 
 
-def test_reference_resolves_to_an_object_deployed_together_with_it_before_any_other() -> None:
+def test_reference_by_name_prefers_an_object_that_is_deployed_together_with_the_referrer() -> None:
     """An object that nothing deploys can satisfy only references from other objects that nothing deploys."""
 
     def applier(name: str, *kinds: str, reached: bool = True) -> Applier:

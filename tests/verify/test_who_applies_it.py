@@ -73,7 +73,7 @@ def test_object_applied_by_two_applications_is_reported_once_naming_both(tmp_pat
     assert told(tmp_path, "twice") == [("error", "apiVersion: argoproj.io/v1alpha1")]
 
 
-def test_object_defined_in_two_files_is_reported_at_the_second(tmp_path: Path) -> None:
+def test_object_defined_in_two_files_is_reported_as_a_duplicate_in_the_second_file(tmp_path: Path) -> None:
     assert told(written(tmp_path, {"a.yaml": CLASSY, "b.yaml": f"# again\n{CLASSY}"}), "twice") == [
         ("error", CLASSY.splitlines()[0])
     ]
@@ -81,7 +81,9 @@ def test_object_defined_in_two_files_is_reported_at_the_second(tmp_path: Path) -
     assert f"is also in {tmp_path}/a.yaml:1" in found
 
 
-def test_unrendered_templates_with_a_variable_name_are_no_duplicates(tmp_path: Path) -> None:
+def test_two_manifests_with_the_same_unsubstituted_variable_as_name_are_not_reported_as_duplicates(
+    tmp_path: Path,
+) -> None:
     template = CLASSY.replace("classy", "'${CLUSTER_NAME}'")
     assert told(written(tmp_path, {"a.yaml": template, "b.yaml": template}), "twice") == []
 

@@ -116,7 +116,7 @@ MANY = "a: &x [1, 2]\nb: *x\nc: *x\n"
 
 
 @pytest.mark.parametrize(("left", "read"), [(20, 2), (19, 1), (10, 1), (9, 0)])
-def test_aliases_count_at_expanded_size_against_the_limit_shared_by_all_documents(left: int, read: int) -> None:
+def test_yaml_aliases_count_with_their_expanded_size_towards_the_total_size_limit(left: int, read: int) -> None:
     budget = Budget()
     budget.left = left
     found = documents("---\n".join([MANY] * 3), "f", budget=budget)

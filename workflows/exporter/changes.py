@@ -31,8 +31,9 @@ class Change:
         return "delete" if self.new is None else "update"
 
     def against(self, saved: str | None) -> "Change":
-        """Return this change rebased on `saved`, the file's text on disk, so that the new text keeps its line endings
-        and byte order mark.
+        """Return this change with `saved`, the file's text on disk, as its old text.
+
+        The new text gets the same line endings and byte order mark as `saved`.
         """
         if saved is None or self.new is None:
             return Change(self.path, saved, self.new)

@@ -41,8 +41,9 @@ from workflows.site.model import as_site
 from workflows.yamls import plain as yamls
 
 Kustomizations = dict[PurePosixPath, tuple[PurePosixPath, Manifest]]
-"""The user-maintained kustomizations as (actual path, content), keyed by the path at which `export` would write that
-folder's kustomization.
+"""The kustomization files that the user maintains, each as (path, content).
+
+The key is the path that `export` would use for the kustomization in the same folder.
 """
 
 
@@ -258,9 +259,10 @@ def _is_renamed(image: str, hand_written: Kustomizations) -> bool:
 
 
 def _hook_placeholders(site: Site, texts: dict[PurePosixPath, str], hand_written: Kustomizations) -> Iterator[str]:
-    """Yield a warning for each hook image that is a placeholder.
+    """Yield a warning for each hook whose image is a placeholder at example.org.
 
-    This reads the exported text, because rebuilding the template would import the hook files again.
+    The images are read from the exported WorkflowTemplate's YAML, because building that template again would import the
+    user's hook files again.
     """
     if not site.has_hooks:
         return

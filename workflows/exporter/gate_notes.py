@@ -45,9 +45,9 @@ def _bindings(prefix: str, text: str | None) -> set[str]:
 
 
 def _unknown_workers(site: Site) -> Iterator[str]:
-    """Yield a note for each `workerOrder` name that is not a listed worker pool.
+    """Yield a note for each name in `workerOrder` that is not a worker pool in the config file.
 
-    It is no error, because the user's own files may define more MachineDeployments.
+    This is not an error, because the user may define more MachineDeployments in their own manifests.
     """
     for cluster in site.enforced:
         known = [pool.name for pool in cluster.workers]

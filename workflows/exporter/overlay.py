@@ -73,7 +73,8 @@ def kustomization_paths(site: Site) -> list[PurePosixPath]:
 def starters(site: Site) -> dict[PurePosixPath, str]:
     """Return the initial text, by path, of the kustomizations that `export` writes once and the user then maintains.
 
-    Renovate bumps the image in one, and the others list the user's own files for a cluster.
+    One of them pins the container image, which Renovate updates. Each of the others lists the user's own files for a
+    cluster.
     """
     yours = (each for each in _kustomizations(site, ()) if each[0] not in GENERATED)
     return {ROOT / folder / KUSTOMIZATION: YOURS + yamls.dump(content) for folder, content in yours}

@@ -1,4 +1,4 @@
-"""Export of a single pool, which leaves the other pools in the exported files unchanged."""
+"""Export only one pool's manifests. The other pools' manifests in the same files stay as they are on disk."""
 
 import re
 from collections.abc import Iterable, Iterator

@@ -23,7 +23,10 @@ from workflows.terminal.person import whoami
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One operator's change of a gate. Its methods yield the lines to print, and raise Problem or KubeError."""
+    """One execution of `gate open` or `gate close`.
+
+    Its methods yield the lines to print, and raise Problem or KubeError.
+    """
 
     cluster: ManagementCluster
     poll: Callable[[], Situation]
@@ -104,7 +107,8 @@ class Change:
 def _is_polling(now: Situation) -> bool:
     """Return whether an active run has renewed the Lease recently.
 
-    If in doubt it counts as dead: revoking is always safe, and a live run grants the permit again.
+    Return False if in doubt. `gate close` then revokes the run's permits, which is always safe: a live run grants them
+    again.
     """
     renewed = now.watcher.looked_at if now.live and now.watcher and now.watcher.is_run(now.live) else None
     return renewed is not None and now.poll.snapshot.server_time - renewed < DURATION

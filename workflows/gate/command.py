@@ -47,9 +47,10 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
     yes: Yes = False,
 ) -> None:
-    """Let one machine or one pool through the gate.
+    """Override the gate, so that one machine or all machines of one pool can be removed.
 
-    Needs no run, and ignores order, budget and health. Asks for confirmation if etcd quorum is at risk.
+    Works without an active run, and ignores rollout order, budget and health. Asks for confirmation if etcd quorum is
+    at risk.
     """
     from workflows.gate.opening import for_machine, for_pool
 
@@ -65,7 +66,7 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
 @reported
 @parameter_flags(without=OF_A_RUN)
 def close_gate(which: Which, reason: Reason = "") -> None:
-    """Remove all overrides and revoke a dead run's permits."""
+    """Remove all overrides, and revoke any permits left by a run that is no longer active."""
     with _change(which, reason) as change:
         _print(change.close())
 

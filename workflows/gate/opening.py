@@ -1,6 +1,6 @@
 """The overrides that `gate open` writes to let a machine or pool bypass the gate, and the warnings about their risks.
 
-Conditions under which a run would withhold a permit do not block an override.
+An override is written even when a run would refuse to grant a permit.
 """
 
 from collections.abc import Iterator
@@ -86,9 +86,9 @@ def for_machine(poll: Poll, name: str) -> Opening:
 
 
 def _refuse_if_exempt(poll: Poll, pool: Pool | None, name: str) -> None:
-    """Raise Problem if the pool is exempt.
+    """Raise Problem if the pool is exempt from the gate, and so needs no override.
 
-    An exempt MachineDeployment is not in the snapshot, so it is matched by name.
+    Cluster snapshots omit exempt MachineDeployments. For those, `pool` is None and `name` is checked.
     """
     if pool.exempt if pool else name in exempt_deployments(poll.parameters):
         what, status = pool or f"MachineDeployment {name}", ours("status", poll.snapshot)

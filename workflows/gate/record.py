@@ -29,7 +29,7 @@ class Author:
 
 
 def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
-    """Return the RolloutPermit with an override for each target."""
+    """Return the RolloutPermit as `gate open` writes it: with an override that opens the gate for each of `targets`."""
     overrides = dict(mapping(dict(gate.stored), "status", "overrides"))
     for target in targets:
         limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}
@@ -38,10 +38,13 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
 
 
 def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
-    """Return the RolloutPermit with all overrides removed and the `abandoned` permits revoked.
+    """Return the RolloutPermit as `gate close` writes it: without overrides, and with the `abandoned` permits revoked.
 
-    `release_sets` also clears `status.currentSets`, which makes the gate reject the MachineSet of a newer spec. A
-    one-machine override is kept as a revoked permit, so that a run still counts a removal that it has just admitted.
+    An override for a single machine becomes a revoked permit. It may just have been used, and a run must still count
+    that removal.
+
+    If `release_sets` is true, `status.currentSets` is cleared too. While that field is set, the gate rejects the
+    MachineSet of a newer spec.
     """
     overrides = [each.as_permit for each in gate.overrides]
     single = [each for each in overrides if each.uid and each.kind in (MACHINE, MACHINE_SET)]

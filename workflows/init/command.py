@@ -112,7 +112,7 @@ def _image(given: str | None) -> "Image":
 
 
 def _select(clusters: list["Cluster"], wanted: str | None) -> list["Cluster"]:
-    """Return the Clusters to include, and print why each other one is left out."""
+    """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
     chosen = [each for each in clusters if each.machines and wanted in (None, each.name, str(each))]
     for each in clusters:
         if each not in chosen:

@@ -164,8 +164,9 @@ def _config_map(client: Client, deployment: Object) -> Object:
 
 
 def _event_bus(client: Client, namespace: str) -> tuple[str | None, str]:
-    """Return the name of an EventBus in the namespace, preferring `default`, or None; and the message to show if it is
-    None.
+    """Return the name of an EventBus in the namespace, preferring `default`, and a message.
+
+    If there is no EventBus, the name is None and the message explains why.
     """
     try:
         found = client.list(EVENT_BUS, namespace, "", lambda each: text(each, "metadata", "name"))

@@ -17,8 +17,8 @@ _CONTRACT = re.compile(r"v?(\d{1,4})\.(\d{1,4})(?:\.(\d{1,4}))?")
 def release(adapter: Adapter, control_plane: Object, machines: Iterable[Object]) -> Release:
     """Return the newest Talos version among a cluster's Nodes and its control plane's `talosVersion`.
 
-    If no Node reports a version, the tested version takes its place. `talosVersion` alone is unreliable, because it
-    often stays unchanged through many upgrades.
+    If no Node reports a version, assume that they run the one this project is tested with. `talosVersion` alone is
+    unreliable, because it often stays unchanged through many upgrades.
     """
     systems = (_RUNNING.fullmatch(text(each, "status", "nodeInfo", "osImage")) for each in machines)
     running = [(int(each[1]), int(each[2]), int(each[3])) for each in systems if each]

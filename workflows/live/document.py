@@ -156,7 +156,10 @@ def in_order_of_age(found: Iterable[str]) -> tuple[str, ...]:
 
 
 def run_status(run: Run, namespace: str, watcher: Watcher | None = None) -> RunStatus:
-    """Build the status document of a run. `watcher` is the holder of the Lease."""
+    """Build the part of the `status` output that describes one run.
+
+    `watcher` is the current holder of the cluster's Lease.
+    """
     return RunStatus(
         name=run.name,
         namespace=namespace,

@@ -1,5 +1,6 @@
-"""Queries on whether the admission gate currently blocks, permits or is overridden for each pool, whatever a run would
-permit next.
+"""The current state of the admission gate for each pool: blocking, permitting a removal, or opened by an override.
+
+This module does not predict what a run would permit next.
 """
 
 from enum import StrEnum
@@ -19,12 +20,12 @@ class Admission(StrEnum):
 
 
 def is_gated(snapshot: Snapshot) -> bool:
-    """Return whether the Cluster has a gate that is not known to be down."""
+    """Return whether the Cluster has an admission gate and no part of it was found to be missing."""
     return snapshot.gate is not None and not snapshot.gate.missing
 
 
 def exempt_deployments(parameters: Parameters) -> list[str]:
-    """Return the names of the exempt MachineDeployments, which are not in the snapshot."""
+    """Return the names of the MachineDeployments that are exempt from the gate. Cluster snapshots omit them."""
     return [key.partition("/")[2] for key in parameters.exempt if key != Scope.CONTROL_PLANE]
 
 

@@ -54,9 +54,9 @@ def gate_health(now: Situation) -> Iterator[Insight]:
 
 
 def gate_insights(now: Situation, poll: Poll) -> Iterator[Insight]:
-    """Yield `status` notices on which pools the gate holds, why, and which machine is removed next.
+    """Yield the `status` notices that show which pools the gate blocks and why, and which machine is removed next.
 
-    `poll` must be limited to the scope (control plane, workers or both) of the run being described.
+    `poll` must have the same scope (control plane, workers or both) as the run that `status` describes.
     """
     yield from _overrides(poll)
     if is_gated(poll.snapshot):
@@ -100,10 +100,10 @@ def _of_finding(finding: Finding) -> Insight:
 
 
 def _wrong_strategy(poll: Poll, turn: Turn, finding: Finding) -> Iterator[Insight]:
-    """Warn that runs skip a pool because of its unsupported rollout strategy, as long as other pools still have to roll
-    out.
+    """Warn that runs skip a pool because its rollout strategy is unsupported.
 
-    Once they are done, `status` shows the preflight failure for this pool.
+    The warning appears while other pools still have to roll out. After that, `status` shows the preflight failure for
+    this pool.
     """
     if turn.pool in poll.parked:
         impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."

@@ -13,7 +13,7 @@ from workflows.live.situation import Situation
 
 
 class NextRemoval(Document):
-    """The next removal of one pool."""
+    """The machines that one pool is expected to remove next, and whether the gate allows that."""
 
     kind: str
     pool: str
@@ -75,7 +75,7 @@ class GateStatus(Document):
     reason: str
     """Why the gate is down or unverified."""
     pending: tuple[NextRemoval, ...]
-    """The next removal of each pool, in rollout order; empty while the gate is down."""
+    """The next removal of each pool, in rollout order. Empty if the gate is not working (`state` is `down`)."""
     overrides: tuple[OverrideStatus, ...]
     replacements: tuple[ReplacementStatus, ...] = ()
     """The unfinished machine replacements, oldest first. The rollout is not complete while there is one."""

@@ -29,7 +29,7 @@ class Insight(BaseModel):
     level: Level
     what: str
     rule: str = ""
-    """ID of the rule that reported it; empty if there is none."""
+    """ID of the rule that produced this notice; empty if there is none."""
     machine: str = ""
     """Name of the affected Machine, if any."""
     since: datetime | None = None

@@ -150,7 +150,7 @@ def _describe(now: Situation, pool: Pool) -> str:
 
 
 def _refused(now: Situation) -> Iterator[Insight]:
-    """Yield the problems that would make preflight refuse a run, or that block the active one."""
+    """Yield a notice for each problem that would make preflight refuse a new run, or that blocks the active run."""
     if not any(is_outdated(now.poll.snapshot, pool) for pool in now.poll.pools):
         return
     for pool in filter(is_paused, now.poll.parked):
@@ -203,9 +203,10 @@ def _unwatched(now: Situation) -> Iterator[Insight]:
 
 
 def _unwatched_since(now: Situation) -> datetime | None:
-    """Estimate when machines began to be replaced with no run monitoring them.
+    """Estimate since when machines have been replaced without a run to monitor them.
 
-    This is the rollout's earliest visible Machine deletion or creation, or the last run's end if that is later.
+    Use the earliest Machine deletion or creation of this rollout that is still visible. If the last run ended after
+    that, use its end.
     """
     signs = []
     for pool in moving(now.poll.snapshot):
@@ -270,8 +271,9 @@ def _acts(now: Situation) -> Iterator[Insight]:
 
 
 def in_passing(now: Situation) -> Iterator[Insight]:
-    """Yield `status` notices for the non-fatal remarks that a run writes to its log, except those that `status` shows
-    elsewhere.
+    """Yield a `status` notice for each warning or informational message that a run would log.
+
+    Skip those that `status` already shows elsewhere.
     """
     shown = {*findings(now.poll), *_held_deletions(now)}
     for finding in remarks(now.poll):
@@ -297,8 +299,10 @@ def _unreachable(now: Situation) -> Iterator[Insight]:
 
 
 def unread(now: Situation) -> Iterator[Insight]:
-    """Yield notices on what the `status` output omits: data that could not be read, an unsupported control plane, and
-    ClusterClass pools that get the new version later.
+    """Yield notices about information that is missing from the `status` output.
+
+    That is data that could not be read, an unsupported control plane, or ClusterClass pools that will get the new
+    version later.
     """
     for pool in (each for each in now.poll.pools if each.pending and not is_outdated(now.poll.snapshot, each)):
         impact = f"Its machines ({pool.replicas}) will be replaced too, and are not counted yet."

@@ -27,7 +27,7 @@ It returns why the policy is not in effect, or None if it is.
 
 
 class Liveness(StrEnum):
-    """The result of probing the gate."""
+    """The result of a dry-run test of whether the gate's admission policy is active."""
 
     LIVE = "live"
     DOWN = "down"
@@ -56,12 +56,13 @@ class Mode:
     provider: str = ""
     """The `controlPlaneProvider` from the installed WorkflowTemplate.
 
-    Empty if the template could not be read; the caller's value then applies.
+    Empty if the template could not be read. `applied_to` then keeps the provider of the parameters that it is given.
     """
     from_template: bool = False
     """True if the installed WorkflowTemplate could be read.
 
-    Only then does `applied_to` override settings such as `checks`, `canary` and `exempt`.
+    Only then do its settings, such as `checks`, `canary` and `exempt`, override the caller's parameters (see
+    `applied_to`).
     """
     canary: str = ""
     exempt: tuple[str, ...] = ()

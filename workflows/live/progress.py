@@ -90,9 +90,10 @@ class Usual:
 
     @property
     def deleting(self) -> timedelta | None:
-        """The typical deletion time: a whole replacement minus the startup time.
+        """The typical time to delete a machine: the time from one new machine to the next, minus a machine's startup
+        time.
 
-        None if unknown, or if replacements overlap.
+        None if either is unknown, or if replacements overlap.
         """
         turn, starting = self.pace.turn, self.pace.starting
         return turn - starting if turn and starting and turn > starting else None
@@ -139,8 +140,10 @@ def delay(machine: Machine, poll: Poll, usual: timedelta | None) -> Delay:
 
 
 def _expected_wait(machine: Machine, poll: Poll) -> timedelta:
-    """Return the extra time before a machine counts as stalled: its pool's minReadySeconds if it is only waiting that
-    out, else zero.
+    """Return the extra time that a machine gets before it counts as stalled.
+
+    An available machine gets its pool's minReadySeconds, because it must wait that long anyway. Other machines get
+    none.
     """
     pools = poll.snapshot.pools_of(machine.scope) if is_available(machine) else ()
     return next((pool.min_ready for pool in pools if pool.name == machine.pool), timedelta(0))
@@ -221,7 +224,7 @@ def _left(poll: Poll, usual: Paces, pool: Pool) -> Left | None:
 
 
 def _rest(machine: Machine, snapshot: Snapshot, turn: timedelta, starting: timedelta) -> timedelta:
-    """Estimate the remaining time for one machine."""
+    """Estimate the time left until one machine's replacement is complete."""
     now, began = phase(machine), since(machine)
     lasted = snapshot.server_time - began if began else timedelta(0)
     if now in AT_REST:

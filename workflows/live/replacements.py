@@ -1,6 +1,6 @@
 """Reporting of unfinished machine replacements in the CLI.
 
-The CLI evaluates no health checks here, so only a run can determine that a replacement has passed its checks.
+This code evaluates no health checks, so it relies on a run to determine that a replacement has passed them.
 """
 
 from collections.abc import Iterator
@@ -21,10 +21,10 @@ from workflows.live.situation import Situation
 
 
 def replacements_of(now: Situation) -> tuple[Replacement, ...]:
-    """Return the unfinished machine replacements, oldest first.
+    """Return the unfinished machine replacements, oldest first, as inferred from the cluster's state.
 
-    They are inferred from the cluster's state. The records in the RolloutPermit take precedence while a run maintains
-    them, or if the CLI could not read the configured soak times and checks.
+    The records in the RolloutPermit take precedence in two cases: a run is maintaining them, or the CLI could not read
+    the configured soak times and checks.
     """
     found = {each.name: each for each in open_replacements(now.poll)}
     if now.is_supervised or not now.mode.from_template:
@@ -66,7 +66,7 @@ def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
 def holding_back(poll: Poll, turn: Turn) -> Replacement | None:
     """Return the unfinished machine replacement that blocks the pool's next removal, or None.
 
-    This covers the case in which the run's stored waits do not show the block.
+    It is needed when the waits that the run has stored do not mention that replacement.
     """
     removals = (each for each in turn.allowed if each.loss is not Loss.NOTHING)
     return next((record for each in removals for record in holding(poll, turn.pool, each)), None)

@@ -80,9 +80,9 @@ class Run:
     shutdown: str = ""
     """The Workflow's `spec.shutdown`: Stop or Terminate, or empty if no shutdown was requested."""
     cannot_start: bool = False
-    """True if the pod of a step that the run cannot do without fails to start.
+    """True if the pod of an essential step fails to start.
 
-    Hook pods and per-machine progress pods do not count.
+    Hook pods and the pods that only show a machine's progress are not essential.
     """
 
     @property
@@ -91,8 +91,9 @@ class Run:
 
     @property
     def has_pod(self) -> bool:
-        """True unless the run is suspended with no pod monitoring the cluster, which happens with WorkflowTemplates
-        from earlier releases.
+        """False if the run is suspended without a pod that monitors the cluster, otherwise True.
+
+        Only the WorkflowTemplates of earlier releases suspend a run that way.
         """
         return self.suspension is None or self.suspension.watched
 
@@ -100,7 +101,8 @@ class Run:
     def suspended_for(self) -> SuspendedFor | None:
         """The reason why the run is suspended, or None if it is not.
 
-        A wait for a health check is distinguished from one for a maintenance window only by the rule ID in its message.
+        Waits for a health check and for a maintenance window look alike, except that the first has `[check]` at the end
+        of its message.
         """
         if self.suspended_in_argo:
             return SuspendedFor.MANUAL

@@ -75,7 +75,8 @@ def starter(run: RunStatus) -> str:
 def last_word(reason: str) -> str:
     """Return a finished run's status message, cut to 300 characters for display.
 
-    The run's pause commands are left out, because other pools may be rolling out by now.
+    The run's commands for pausing the rollout are not shown. They may be out of date, because different pools may be
+    rolling out by now.
     """
     return printable(reason, 300)
 

@@ -66,9 +66,10 @@ class Situation:
     """The runs that wait behind `run`."""
     mode: Mode = field(default_factory=Mode)
     proof: Proof | None = None
-    """The result of the admission gate's dry-run test, or None in watch mode.
+    """The result of testing the admission gate with a dry-run request. None in watch mode.
 
-    A gate that is not enforcing is also marked `missing` in the snapshot, so that no rule relies on it.
+    If the test shows that the gate does not work, the snapshot also marks the gate as `missing`, so that no rule relies
+    on it.
     """
 
     @cached_property
@@ -105,9 +106,9 @@ class Reader:
 
     cluster: ManagementCluster
     poller: Poller
-    """The poller that reads the selected Cluster's Cluster API objects.
+    """The poller that reads the Cluster API objects of the selected Cluster.
 
-    Budgets and timeouts are taken from the Cluster's latest run.
+    It uses the same unavailability budgets and timeouts as the Cluster's latest run.
     """
     namespace: str
     """The namespace of the Workflows."""
@@ -158,8 +159,9 @@ class Reader:
         return snapshot, proof
 
     def watch(self) -> None:
-        """Watch the Cluster's Workflows too, so that a change to a run wakes the poller, and apply the interactive rate
-        limits.
+        """Start watching the Cluster's Workflows, so that a change to a run triggers a poll.
+
+        Also switch to the API rate limits for interactive commands.
         """
         for limit in self.limits:
             limit.allow(*FOR_A_PERSON)
@@ -211,11 +213,14 @@ def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run
 
 
 def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Return the run state with a refreshed baseline (pinned spec) for each pool whose replicas are all Ready.
+    """Return the run state with each pool's current spec as its new baseline, once all of the pool's replicas are
+    Ready.
 
-    Until then, machines of a new or scaled-up pool may be down. A run would end on such a change, but the CLI keeps
-    watching. At the `first` poll no pool counts as new, because the state may come from a run that recorded only the
-    pools in its own scope.
+    A run ends when a pool is added or scaled up, but the CLI keeps watching. Until the baseline is updated, the added
+    machines may be down.
+
+    At the `first` poll, no pool counts as newly added, because the state may come from a run that recorded only some of
+    the pools.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -239,10 +244,10 @@ def _with_templates(memory: RunState, snapshot: Snapshot, ledger: LeaseState, ru
 
 
 def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunState:
-    """Return the CLI's run state with the waits (soak time, health checks, approval, windows) that the active run
-    stored in the Lease.
+    """Return `memory` with the active run's reasons for waiting, copied from the Lease.
 
-    They are copied because only the run's pods can evaluate all of them.
+    The reasons are soak time, health checks, approvals and windows. The CLI copies them because only the run's pods can
+    evaluate them all.
     """
     if run and run.live and (own := ledger.progress) and is_under_way(ledger, run.uid):
         if own.waited != memory.waited:
@@ -254,10 +259,10 @@ def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunSta
 
 
 def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
-    """Return the run state with a `suspended` wait for each gated pool if the Workflow is suspended in Argo, and
-    without one otherwise.
+    """Return the run state with its `suspended` waits updated from the Argo Workflow.
 
-    The wait that the run stores in the Lease is not used, because it lags and is missing while the run has no pod.
+    Each gated pool gets one if the Workflow is suspended, and none otherwise. The copy in the Lease is ignored, because
+    it lags and is missing while the run has no pod.
     """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")

@@ -42,8 +42,10 @@ def suspended_in_argo(now: Situation) -> Iterator[Insight]:
 
 
 def without_its_slot(now: Situation) -> Iterator[Insight]:
-    """Yield a notice if a failing health check made the run give up its place among the concurrent clusters, stating
-    when it will continue.
+    """Yield a notice if the run has released the `maxConcurrentClusters` semaphore because a health check keeps
+    failing.
+
+    The notice states when the run will continue.
     """
     if (run := now.live) is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
         return

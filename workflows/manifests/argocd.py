@@ -20,11 +20,11 @@ if obj.spec.paused or (obj.metadata.annotations or {})["cluster.x-k8s.io/paused"
 end
 return {status = "Healthy", message = message}
 """
-"""Lua health check for MachineDeployments. It is always Healthy, so that sync wave 0 never waits for wave -1.
+"""The Argo CD health check (Lua) for MachineDeployments, which always reports Healthy.
 
-Argo CD's built-in check waits until the MachineDeployment is Running. That deadlocks on a Kubernetes minor upgrade and
-in a new cluster, where the workers wait for the control plane in wave 0. Reporting a paused one as Suspended would
-block wave 0 too.
+Workers are in sync wave -1 and the control plane is in wave 0, which must never wait for them. Argo CD's built-in check
+waits until the MachineDeployment is Running. That deadlocks on a Kubernetes minor upgrade and in a new cluster, where
+the workers wait for the control plane. Reporting a paused MachineDeployment as Suspended would block wave 0 too.
 """
 
 TALOS_CONTROL_PLANE_HEALTH = """\
@@ -92,9 +92,9 @@ for _, name in ipairs({"Available", "MachinesReady"}) do
 end
 return health("Healthy", "as reported by the provider; capi-rollout-orchestrator checks the machines")
 """
-"""Lua health check for control planes with Cluster API's v1beta2 conditions.
+"""The Argo CD health check, in Lua, for control planes that report Cluster API's v1beta2 conditions.
 
-It ignores status.observedGeneration, which lags while the gate holds a rollout.
+It ignores status.observedGeneration, which lags behind while the gate holds a rollout.
 """
 
 CHECKS = {MACHINE_DEPLOYMENT: MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE: TALOS_CONTROL_PLANE_HEALTH}

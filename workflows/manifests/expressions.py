@@ -7,7 +7,7 @@ TOLERATED = models.ContinueOn(failed=True, error=True)
 
 
 def pasted(expression: str) -> str:
-    """Return the tag that Argo replaces with the value of an expression."""
+    """Return `{{=EXPRESSION}}`, which Argo replaces with the expression's value."""
     return f"{{{{={expression}}}}}"
 
 
@@ -21,7 +21,7 @@ def output_of(step: str, name: str, default: str = "") -> str:
 
 
 def inputs(*names: str) -> list[Parameter]:
-    """Return required input parameters."""
+    """Return a required Argo template input parameter for each name."""
     return [Parameter(name=name) for name in names]
 
 

@@ -36,8 +36,9 @@ class Loader:
 
     @isolated
     def load(self, hook: Hook) -> tuple[Manifest, Any]:
-        """Return a `python` hook's Argo template and its Python function, or None in its place if the hook is not a
-        function. Raises Unusable.
+        """Return the Argo template of a `python` hook and the hook's function. Raises Unusable.
+
+        The second value is None if the hook is not a Python function.
         """
         from_file = isinstance(hook.python, str)
         found = _unwrapped(self._attribute(hook.python) if from_file else hook.python)

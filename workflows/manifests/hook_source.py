@@ -61,10 +61,11 @@ class Unusable(Exception):
 
 
 def require_known(parameters: Mapping[str, bool], constants: Collection[str]) -> None:
-    """Raise Unusable if a hook's `with` key matches no parameter, or if a parameter gets no value and is required or
-    looks misspelt.
+    """Raise Unusable if a hook function's parameters do not match the values that it would receive.
 
-    `parameters` maps each parameter name to whether it is required.
+    Each key under `with` in the hook's config (`constants`) must name a parameter. A parameter that receives no value
+    must have a default, and must not look like a typo of a value that the run provides. `parameters` maps each
+    parameter name to whether it is required.
     """
     unset = [name for name in parameters if name not in (*VALUES, *constants)]
     for key in constants:
@@ -164,7 +165,7 @@ def _arguments(function: Callable[..., Any], constants: Mapping[str, str]) -> It
 
 
 def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
-    """Return whether an annotation is absent or promises nothing but `str`."""
+    """Return whether a type annotation is absent, `str`, an optional `str`, `Any` or `object`."""
     if isinstance(annotation, str):  # quoted, or postponed by a __future__ import
         with suppress(Exception):
             annotation = eval(annotation, dict(names))  # noqa: S307 - the file has been executed already
@@ -186,8 +187,9 @@ def _returns_a_value(node: ast.AST) -> bool:
 
 
 def _escaped(source: str) -> str:
-    """Rewrite each `{{` and `$$` in the source, using the first alternative spelling that leaves the syntax tree
-    unchanged.
+    """Rewrite each `{{` and `$$` in Python source, because Argo and Kubernetes would alter them.
+
+    Each is replaced by the first equivalent that leaves the syntax tree unchanged, such as `{ {` or an escape sequence.
     """
     tree = ast.dump(ast.parse(source))
     while found := _REWRITTEN.search(source):

@@ -39,10 +39,9 @@ They are empty in all other phases.
 
 
 def templates(site: Site) -> list[Manifest]:
-    """Return the hook templates, to append after `pinned`. Imports the hook files unless the Site disables imports.
+    """Return the Argo templates of the hooks, to append to the WorkflowTemplate after `pinned()` has processed it.
 
-    Raises:
-        SiteError: A hook cannot be imported or used.
+    The hook files are imported unless the Site disables that. Raises SiteError if a hook cannot be imported or used.
     """
     loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
     found = []
@@ -54,10 +53,10 @@ def templates(site: Site) -> list[Manifest]:
 
 
 def workflow_fields(site: Site) -> Manifest:
-    """Return the WorkflowTemplate spec fields that set the hooks' ServiceAccount and default deadline. Merge them into
-    the spec last.
+    """Return the WorkflowTemplate spec fields that set the hooks' ServiceAccount and default deadline.
 
-    A `templateRef` hook inherits both.
+    They are set for the whole Workflow so that `templateRef` hooks inherit them. The caller must merge them into the
+    spec last.
     """
     hooks = [hook for phase in Phase for hook in site.hooks_in(phase)]
     limits = [hook.seconds for hook in hooks if hook.template_ref]
@@ -66,7 +65,10 @@ def workflow_fields(site: Site) -> Manifest:
 
 
 def without_code(site: Site, template: Manifest) -> Manifest:
-    """Return the WorkflowTemplate without the parts that can be built only by importing the hook files."""
+    """Return the WorkflowTemplate with the templates and arguments of Python hooks emptied.
+
+    `doctor` can then compare two WorkflowTemplates without importing the hook files.
+    """
     names = {_name(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if hook.python is not None}
 
     def reduced(each: Manifest) -> Manifest:
@@ -100,9 +102,10 @@ def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
 
 
 def _step(hook: Hook, template: Manifest) -> Manifest:
-    """Return the step that calls a hook.
+    """Return the Argo step that calls a hook.
 
-    Its arguments must resolve even if the hook is skipped, because Argo substitutes them before `when`.
+    Its arguments must be valid even if the hook is skipped, because Argo substitutes them before it evaluates the
+    step's `when` condition.
     """
     own = f"{_CALLS}['{hook.name}']"
     known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in VALUES}
@@ -117,9 +120,10 @@ def _step(hook: Hook, template: Manifest) -> Manifest:
 
 
 def _result(name: str, step: str) -> Manifest:
-    """Return an output parameter with a step's result, or "" on error.
+    """Return an output parameter that holds a step's result, or "" on error.
 
-    Argo captures stdout only if it finds `steps['STEP'].outputs.result` spelled exactly so.
+    The expression must contain the exact text `steps['STEP'].outputs.result`, or Argo does not capture the step's
+    stdout.
     """
     outputs = f"steps['{step}'].outputs"
     expression = f"{outputs}?.parameters?.result ?? {outputs}.result ?? ''"

@@ -25,7 +25,10 @@ RENEWED = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
 """PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
 FAILED = f'{ARGO}{RUNS}{{exit_code!="0"}}'
 REJECTIONS = "apiserver_validating_admission_policy_check_total"
-"""The metric that counts the writes a policy has rejected, by binding. It includes the gate's probes."""
+"""The API server metric that counts the writes that an admission policy has rejected, by binding.
+
+It includes the dry-run writes that test the gate.
+"""
 FORBIDDEN = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
 """PromQL selector for Machine and MachineSet requests that the API server rejected with 403.
 
@@ -86,7 +89,8 @@ def _alerts() -> Iterator[Manifest]:
 def _failed_within_the_hour() -> str:
     """Return PromQL for runs that failed in the last hour.
 
-    A new counter first appears at 1, which `increase` misses, while one that returns after a scrape gap is not new.
+    `increase` alone would miss the first failure, because the counter first appears with the value 1. So the query also
+    matches new counters, but not those that only reappear after a gap in scraping.
     """
     recent, earlier = f"last_over_time({FAILED}[1h])", f"last_over_time({FAILED}[7d] offset 1h)"
     reset = f"(last_over_time({FAILED}[7d]) unless {FAILED}) and on (job, instance) up == 1"
@@ -112,10 +116,10 @@ def _needs_attention() -> Manifest:
 
 
 def _held(site: Site, cluster: Cluster) -> Manifest:
-    """Return the alert for a rollout that is held with no active run.
+    """Return the alert that fires when the gate is blocking a rollout and no run is active.
 
-    A held controller retries at least every 17 minutes, and `for` exceeds the query window, so a single rejection never
-    fires it.
+    A blocked controller retries at least every 17 minutes, so its requests keep being rejected. A single rejection
+    never fires the alert, because `for` is longer than the query's time range.
     """
     namespace, name = cluster.namespace, cluster.name
     rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
@@ -144,10 +148,10 @@ def _unless_queued(site: Site) -> str:
 
 
 def _waiting(site: Site) -> str:
-    """Return PromQL for the Leases of runs that are in their `wait` step, which renews the Lease but does not count
-    toward `maxConcurrentClusters`.
+    """Return a PromQL query that selects the Leases of runs that are in their `wait` step.
 
-    The holder is NAMESPACE/WORKFLOW/UID, and Argo names a pod WORKFLOW-TEMPLATE-HASH.
+    Such a run renews its Lease, but does not count toward `maxConcurrentClusters`. The query joins Leases to pods by
+    Workflow name: a Lease's holder is NAMESPACE/WORKFLOW/UID, and Argo names a pod WORKFLOW-TEMPLATE-HASH.
     """
     namespace, pod = site.argo.namespace, f"(.+)-{WAIT}-[0-9]+"
     holders = f'kube_lease_owner{{lease=~"{lease_name(".+")}"}}'

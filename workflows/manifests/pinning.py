@@ -1,7 +1,7 @@
-"""Set the fields of a WorkflowTemplate that the controller's `workflowDefaults` would otherwise fill in.
+"""Set the fields of a WorkflowTemplate that the Argo controller's `workflowDefaults` would otherwise fill in.
 
-Argo merges the defaults field by field, so every field that decides an outcome or retention needs an explicit value,
-even where that value only restores Argo's own default. `doctor` reports the fields that have no such value.
+Argo merges the defaults field by field. Every field that affects a run's outcome or retention therefore gets an
+explicit value, even if that is Argo's own default. `doctor` reports the defaults that cannot be overridden this way.
 """
 
 from datetime import timedelta
@@ -11,9 +11,9 @@ from guards.shared.naming import MARK
 from workflows.manifests.metadata import Manifest
 
 UNLIMITED = timedelta(days=365)
-"""The duration used where a timeout should be unlimited, because Argo has no value for that.
+"""A timeout that stands for "unlimited", which Argo cannot express.
 
-It equals the longest allowed `argo.deadline`, so the Workflow's own deadline comes first.
+It equals the longest allowed `argo.deadline`, so the Workflow's own deadline always comes first.
 """
 
 NO_POD = {"matchLabels": {f"{MARK}pod-gc": "true"}}

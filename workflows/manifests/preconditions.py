@@ -8,7 +8,7 @@ from workflows.site.clusters import Cluster
 
 ROLE = "capi-rollout-preconditions"
 CLUSTER_WIDE = ""
-"""The namespace key that marks RBAC rules as cluster-wide, so that they go into the installation's ClusterRole."""
+"""The key for cluster-wide rules in a mapping from namespace to RBAC rules. These rules go into a ClusterRole."""
 _LIST = ("list",)
 
 
@@ -35,9 +35,9 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
-    """Yield rules to list a cluster's bootstrap and infrastructure templates, which every probe reads.
+    """Yield RBAC rules to list a cluster's bootstrap and infrastructure templates, which all preconditions need.
 
-    With an unsupported control plane, the workers may still use kubeadm.
+    If the control plane's kind is unsupported, KubeadmConfigTemplates are allowed, because its workers may use kubeadm.
     """
     adapter = site.adapter_of(cluster)
     yield Rule(BOOTSTRAP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST)

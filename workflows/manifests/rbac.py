@@ -64,7 +64,10 @@ def users_accounts(site: Site) -> tuple[str, ...]:
 
 
 Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
-"""One Role to generate, as (name, namespace or "" for a ClusterRole, rules, ServiceAccounts bound to it)."""
+"""One Role to generate, as (name, namespace, rules, bound ServiceAccounts).
+
+The namespace is empty for a ClusterRole.
+"""
 
 
 def grants(site: Site) -> Iterator[Grant]:

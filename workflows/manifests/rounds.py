@@ -16,15 +16,16 @@ _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
 _PREFIX = "inputs.parameters.id + ' '"
 _LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""Argo expression for the end of the `withSequence` loop that has one iteration per replaced machine.
+"""The Argo expression for the number of iterations of the `withSequence` loop, which runs once per replaced machine.
 
-Argo re-evaluates it at each reconciliation, and each iteration that finds a machine to replace extends the loop by one.
+Argo re-evaluates it at each reconciliation. Each iteration that finds a machine to replace raises the number by one.
 """
 
 
 def rounds(site: Site) -> Steps:
-    """Return the Argo template that loops over machine replacements, one iteration per machine, until the parallel
-    supervising step ends.
+    """Return the Argo template that loops once per replaced machine.
+
+    The loop runs beside the step that supervises the rollout, and stops when that step ends.
     """
     one = _round(site)
     with Steps(name=ROUNDS, inputs=inputs("id", "scope"), parallelism=1) as sequence:
@@ -68,9 +69,10 @@ def _machine(site: Site, found: list[str]) -> Steps:
         Step(name=str(which), template=pod, arguments=arguments, when=None if which is Stage.REPLACE else planned)
 
     def hooks(phase: Phase, after: Stage) -> None:
-        """Add the Argo step that runs this phase's hooks.
+        """Add the Argo step that runs the hooks of `phase`.
 
-        Their arguments come from the output of the earlier stage `after`, or else from the template's inputs.
+        Its argument is an output of the preceding step, `after`. If that step did not run, it comes from the template's
+        inputs.
         """
         call = output_of(after, phase.template)
         if phase in _BEFORE:

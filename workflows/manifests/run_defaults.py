@@ -22,9 +22,9 @@ def differs(site: Site, knob: ParameterSpec) -> bool:
 
 
 def site_values(site: Site) -> str:
-    """Return the `siteValues` YAML from which the steps fill in a run's unset parameters.
+    """Return the `siteValues` YAML: the run parameters set in the config file, or "" if it sets none.
 
-    Empty if there are no such values.
+    The steps use these values for the parameters that a run leaves unset.
     """
     known = values_by_cluster(site)
     same_soak = {f"{each.namespace}/{each.name}" for each in site.clusters if site.soak and not each.soak}

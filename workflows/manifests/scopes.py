@@ -29,9 +29,9 @@ from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timel
 from workflows.site import Site
 
 AGAIN, DECISION = "again", "decision"
-"""Names of two parameters of the Argo templates that roll out the control plane or the workers.
+"""Parameter names in the Argo templates that roll out the control plane or the workers.
 
-The input AGAIN is true when the rollout continues after a wait. The output DECISION is `roll` unless the run has
+The input `again` is true if the rollout is continuing after a wait. The output `decision` is `roll`, unless the run has
 nothing more to do.
 """
 
@@ -129,10 +129,11 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
 
 
 def waiting(site: Site) -> Steps:
-    """Return the Argo template for a waiting run: a pod that keeps monitoring the cluster, in parallel with a Suspend
-    step that a person resumes to approve.
+    """Return the Argo template for a waiting run. It runs two steps in parallel: a pod that monitors the cluster, and a
+    Suspend step that a person resumes to approve.
 
-    No pod may write the Workflow, so the pod uses a global output to end an approval that is no longer needed.
+    Pods may not modify the Workflow. So if the approval is no longer needed, the pod ends the Suspend step by setting a
+    global output parameter that makes its duration zero.
     """
     released = output(RELEASED, "")
     released.global_name = RELEASED

@@ -1,6 +1,7 @@
 """The ConfigMaps that Argo's controller reads: the semaphore, and per-cluster run parameters for large fleets.
 
-A small fleet keeps the parameters in the WorkflowTemplate, from which Argo copies them into every Workflow and pod.
+With few clusters, the parameters are embedded in the WorkflowTemplate instead. Argo then copies them into every
+Workflow and pod.
 """
 
 import json
@@ -19,7 +20,10 @@ INLINE = 16 * KIB
 Larger ones go into ConfigMaps.
 """
 MOUNTED_SECRETS = 32
-"""Maximum number of notification Secrets that a step mounts. With more, it mounts only its own cluster's."""
+"""The maximum number of notification Secrets that are mounted into a step's pod.
+
+If the config file names more, each pod mounts only the Secret of its own cluster.
+"""
 NO_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
 _READ_BY_ARGO = {"workflows.argoproj.io/configmap-type": "Parameter"}
@@ -64,9 +68,9 @@ def config_maps(site: Site) -> list[Manifest]:
 
 
 def of_unlisted(site: Site) -> dict[str, str]:
-    """Return the fallback step inputs for a cluster whose settings ConfigMap is missing.
+    """Return the default step inputs, which are used if a cluster's settings ConfigMap is missing.
 
-    They turn remediation off, because the missing ConfigMap might have disabled it.
+    Remediation is off in these defaults, because the missing ConfigMap might have disabled it.
     """
     return _inputs(values_by_cluster(site)[""] | {"maxRemediations": "0"})
 

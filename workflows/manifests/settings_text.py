@@ -24,10 +24,10 @@ class _Verbatim(str):
 
 
 def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
-    """Return the run parameters of all clusters as YAML. `values` is keyed by NAMESPACE/NAME, and its key "" holds the
-    defaults.
+    """Return the run parameters of all clusters as YAML.
 
-    The clusters in `same_soak` inherit the global soak time, which is written once as a YAML anchor.
+    `values` holds each cluster's parameters under NAMESPACE/NAME, and the defaults under "". `same_soak` names the
+    clusters that inherit the global soak time, which is written only once, as a YAML anchor.
     """
     document = {
         cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}

@@ -10,9 +10,10 @@ T = TypeVar("T")
 
 KIB = 1024
 ANNOTATION = 250 * KIB
-"""Size limit for an exported object.
+"""The size limit for an exported object.
 
-Client-side apply copies it into the annotations, whose 256 KiB other tools share.
+Client-side apply copies the object into an annotation. All annotations together may have 256 KiB, and other tools need
+some of that.
 """
 ENVIRONMENT = 92 * KIB
 """Size limit for a Sensor or EventSource.
@@ -20,9 +21,9 @@ ENVIRONMENT = 92 * KIB
 Argo Events passes it to its pod as base64 in one environment variable, which Linux limits to 128 KiB.
 """
 SETTINGS = 32 * KIB
-"""Size limit for a cluster's settings.
+"""The size limit for one cluster's settings, which must fit into an environment variable.
 
-Argo puts a step's inputs into one environment variable twice, once with doubly escaped quotes.
+Argo puts a step's inputs into that variable twice, once with doubly escaped quotes.
 """
 EXPRESSION = 100_000
 """Maximum length of one CEL expression, in characters."""

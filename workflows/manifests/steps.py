@@ -85,8 +85,8 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
 ) -> Script:
     """Return the Argo template of the step that runs `python -m guards VERB`.
 
-    `acts` adds the remediation ServiceAccount and credentials, if remediation is enabled. `tells` mounts any
-    notification Secrets. `evaluates` mounts the health checks' Secrets.
+    With `acts`, the step gets the remediation ServiceAccount and credentials, if remediation is enabled. With `tells`,
+    it mounts any notification Secrets. With `evaluates`, it mounts the health checks' Secrets.
     """
     remediates = acts and site.remediation.enabled
     return script(
@@ -190,21 +190,28 @@ def timeline() -> Parameter:
 
 
 def of_the_run(result: Parameter) -> Parameter:
-    """Make the parameter a global output of the Workflow too, because a successful Workflow has no status message."""
+    """Also publish a step's output parameter as a global output of the Workflow.
+
+    This shows the result of a successful run, for which Argo sets no status message.
+    """
     result.global_name = result.name
     return result
 
 
 def stored_timeline() -> Artifact:
-    """Return the timeline artifact, which outlives the Workflow.
+    """Return the Argo artifact that stores a run's timeline, so that it outlives the Workflow.
 
-    It is not archived, so that a browser can display it.
+    It is stored as a plain file instead of a tarball, so that a browser can display it.
     """
     return Artifact(name="report", path=f"{OUTPUTS}/timeline", archive=NoneArchiveStrategy(), optional=True)
 
 
 def _inputs(site: Site) -> list[Parameter]:
-    """Return a step's inputs, each with an explicit value, so that the template is also safe as an entrypoint."""
+    """Return the input parameters of a step's Argo template.
+
+    Each has an explicit value, so that the step behaves safely even if a user submits it directly as the Workflow's
+    entrypoint.
+    """
     asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
     values = asked | OWN
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}

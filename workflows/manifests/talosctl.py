@@ -1,7 +1,9 @@
-"""Give a step the `talosctl` of the official image, which contains nothing else: no shell and no `cp`.
+"""Provide the steps with `talosctl` from its official image, which has no shell and no `cp`.
 
-A sidecar copies the program to a shared volume and exits. The step runs it there and captures its output, which can
-quote secrets. An init container would keep the step from starting, and from reporting an image that cannot be pulled.
+A sidecar copies the program to a shared volume and exits. The step runs it from there and captures its output, which
+may contain secrets.
+
+An init container is not used: if the image could not be pulled, the step would never start and could not report that.
 """
 
 from guards.parameters import SCOPES

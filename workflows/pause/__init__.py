@@ -1,1 +1,1 @@
-"""`brake` and `release`: pause and resume Cluster API."""
+"""The `brake` and `release` commands, which pause and resume Cluster API's reconciliation."""

@@ -100,7 +100,10 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
 
 
 def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:
-    """Describe the pauses that `brake` did not set, including those made with the commands from a run's message."""
+    """Yield a message for each pause that stays in place because `brake` did not set it.
+
+    This includes pauses that a user set with the commands suggested in a run's status message.
+    """
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
     for one in (one for one in pauses if not one.by):
         yield f"{one} stays paused: `brake` did not pause it. If you annotated it yourself, run:"

@@ -1,7 +1,7 @@
-"""Pause pools, their MachineSets and their updating Machines, and lift only the pauses that `brake` set.
+"""Pause pools, their MachineSets and their updating Machines, and undo only the pauses that the `brake` command set.
 
-Cluster API checks only that the paused annotation exists, so its value can name its author. Removing or overwriting the
-annotation then also removes the record of ownership.
+Cluster API ignores the value of the paused annotation, so `brake` uses the value to record who set it. That record
+disappears when the annotation is removed or overwritten.
 """
 
 import time
@@ -59,7 +59,10 @@ def pull(
     tell: Callable[[str], object],
     sleep: Callable[[float], object] = time.sleep,  # noqa: TID251 - Clock.wait would consume watch events
 ) -> list[str]:
-    """Pause the pools, their MachineSets, then their updating Machines. Return one line for each failure."""
+    """Pause the pools, then their MachineSets, then any Machines that are being updated in place.
+
+    Return one line for each failure.
+    """
     value = f"{OURS}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
     failures: dict[str, str] = {}
 

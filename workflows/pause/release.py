@@ -29,7 +29,7 @@ def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
 
 
 def command(snapshot: Snapshot, pool: Pool) -> str:
-    """Return the command that releases this pool alone."""
+    """Return the `capi-rollout release` command that unpauses only this pool."""
     unique = sum(each.name == pool.name for each in snapshot.pools) == 1
     return f"{ours('release', snapshot)} --pool {pool.name if unique else _qualified(pool)}"
 
@@ -39,8 +39,9 @@ def _qualified(pool: Pool) -> str:
 
 
 def in_parallel(poll: Poll, released: Collection[Pool]) -> tuple[Pool, ...]:
-    """Return the pools that would roll out at the same time once `released` are resumed, if together they would exceed
-    the budget. Otherwise return none.
+    """Return the pools that would roll out at the same time if the paused pools `released` were resumed.
+
+    The result is empty unless together they would exceed `maxConcurrentUnavailable`.
     """
     snapshot, active = poll.snapshot, {*released, *moving(poll.snapshot)}
     shared = poll.parameters.budget_scope is BudgetScope.CLUSTER

@@ -1,16 +1,11 @@
-"""`plan`: what a run, or a commit, would replace, and whether that can be done.
+"""The `plan` command: it predicts which machines a run or a commit would replace, and whether that is possible.
 
-ahead       looks at the cluster, and asks preflight                       (I/O)
-order       in which order the machines of a pool go
-concerns    what speaks against it, or is worth knowing before;  versions: of Kubernetes, that hold workers up
-deadline    whether Argo would end the run first
-document    all of it as one document: `-o json`
-screen      the document as lines;  markdown: for a pull request
-trees       the files of two commits                                       (I/O)
-changes     which pools roll between them, those of a ClusterClass too (classes)
-removals    which machines are deleted instead;  unread: which changes cannot be evaluated
-machines    control planes made of Machines without a pool;  templates: references that lead nowhere
-focus       the part of a tree that one rollout depends on;  waits: its windows, soak times, approvals and checks
-protection  which of those deletions `protect: true` rejects
-files       that, and what the rules of verify say of it;  commit: a cluster as it would be then
+For a live cluster, `ahead` polls it and runs the preflight checks. The result covers the order of the machines, any
+warnings, and whether the run may exceed its Argo deadline.
+
+For a git range, `trees` loads the manifests of both commits, and `files` compares them. The result covers the machines
+that are replaced or deleted, the deletions that `protect: true` rejects, the findings of `verify`, and the changes that
+cannot be evaluated.
+
+`document` collects the result for `-o json`. `screen` renders it for a terminal, and `markdown` for a pull request.
 """

@@ -52,7 +52,9 @@ class Ahead:
     now: Situation
     """The cluster's current state, or its predicted state after the commits."""
     result: Result
-    """The result that a run's preflight check would give for the cluster state in `now`."""
+    """The result that a run's preflight check would give for the current or predicted cluster state
+    (the field `now`).
+    """
     refusals: tuple[Finding, ...]
     manages_itself: bool | None
     """True if the cluster is its own management cluster. None if the Nodes cannot be read."""
@@ -65,7 +67,7 @@ class Ahead:
     credential_ends: datetime | None = None
     """Expiry of the caller's client certificate, if known."""
     removals: tuple[Removal, ...] = ()
-    """Pools that lose machines without a replacement, now or after the commits."""
+    """Pools that are scaled down or deleted, either in the live cluster or by the commits being previewed."""
     unread: tuple[str, ...] = ()
     """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     deadline: timedelta = _DEFAULT_DEADLINE
@@ -144,9 +146,10 @@ def _deadline(cluster: ManagementCluster, namespace: str, configured: str) -> ti
 
 
 def _removals(snapshot: Snapshot, written: list[Removal]) -> Iterator[Removal]:
-    """Yield the pools that lose machines, with live machine counts.
+    """Yield the pools that are scaled down or deleted, with their current machine counts from the live cluster.
 
-    Pools missing from the snapshot, such as other kinds, keep the counts from their manifests.
+    `written` holds those found in the git manifests. One that is not in the snapshot, such as a pool of another kind,
+    keeps the counts from its manifest.
     """
     left = {(each.kind, each.name): each for each in written}
     for pool in snapshot.pools:
@@ -172,9 +175,10 @@ def _unreadable(poll: Poll) -> Iterator[str]:
 
 
 def _unread(files: "Files", snapshot: Snapshot) -> Iterator[str]:
-    """Yield this Cluster's changes that cannot be evaluated.
+    """Yield the changes to this Cluster whose effect `plan` cannot predict.
 
-    That includes changed pools that match no live one, such as ClusterClass pools with generated names.
+    That includes changes to a pool whose name is not found in the live cluster, as with the generated names of
+    ClusterClass pools.
     """
     yield from _here(files.unread, snapshot.cluster)
     names = {(pool.kind, pool.name) for pool in snapshot.pools}

@@ -27,7 +27,8 @@ WORKER_VERSION = ("spec", "template", "spec", "version")
 class Place:
     """The identity of a Cluster in a GitOps repository.
 
-    `realm` separates manifests that may be applied to different management clusters.
+    `realm` identifies the management cluster that the manifest is applied to, because two management clusters may each
+    have a Cluster with the same namespace and name.
     """
 
     realm: str
@@ -81,10 +82,10 @@ def _why(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
 
 
 def is_comparable(item: Object, old: Object) -> bool:
-    """Return whether the old and new manifest of a control plane can be compared field by field.
+    """Return whether the old and new manifests of a control plane can be compared field by field.
 
-    They must have the same API version, unless runs themselves compare this kind's configuration with that of its
-    Machines.
+    Normally both must have the same API version. The exception is a provider whose adapter compares templates and
+    bootstrap configs itself (`compares_origins`).
     """
     return item.adapter is not None and (item.adapter.compares_origins or item.version == old.version)
 

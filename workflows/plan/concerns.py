@@ -32,9 +32,9 @@ from workflows.plan.versions import delayed_workers
 SOON = timedelta(days=1)
 """The assumed maximum duration of a rollout that has no estimate."""
 _JUDGED_LIVE = ("minor-skip", "downgrade", "version-skew")
-"""The version rules for which `plan` prefers the live cluster's result over the one from comparing commits.
+"""The version rules that `plan` decides from the live cluster, when it can, rather than by comparing commits.
 
-The running machines are better evidence: what looks like a downgrade in git may be the revert of an unfinished upgrade.
+The running machines are better evidence. What looks like a downgrade in git may be the revert of an unfinished upgrade.
 """
 
 
@@ -73,7 +73,7 @@ def _of_files(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _moving_all_the_same(ahead: Ahead) -> Iterator[Insight]:
-    """Warn that Cluster API is replacing machines even though preflight would refuse a run."""
+    """Warn if preflight would refuse a run, but Cluster API is already replacing machines without one."""
     typed = pause_commands(ahead.poll.snapshot)
     if ahead.refusals and typed and not ahead.commits:
         yield Insight(

@@ -35,7 +35,10 @@ def past_the_deadline(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _assumed(ahead: Ahead) -> timedelta:
-    """Estimate the rollout's duration from PER_MACHINE. Pools roll out in parallel unless they are gated."""
+    """Estimate the rollout's duration, assuming a fixed time (PER_MACHINE) for each outdated machine.
+
+    Pools roll out one after another if they are gated, otherwise in parallel.
+    """
     snapshot = ahead.poll.snapshot
     counts = [len(outdated(snapshot, pool)) for pool in ahead.poll.pools]
     return PER_MACHINE * (sum(counts) if is_gated(snapshot) else max(counts, default=0))

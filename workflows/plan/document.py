@@ -174,8 +174,9 @@ def of_files(files: Files) -> Commits:
 
 
 def _held_scopes(place: Place, files: Files) -> list[Scope]:
-    """Return the scopes of the changes that the gate holds: rollouts and control-plane scale-downs, but not pool
-    deletions.
+    """Return the scope (control plane or workers) of each change to this cluster that the gate would hold.
+
+    The gate holds rollouts and control-plane scale-downs, but not pool deletions.
     """
     shrunk = (each for each in files.removed.get(place, ()) if each.remaining and each.scope is Scope.CONTROL_PLANE)
     pools: list[Pool | Removal] = [*(each.pool for each in files.rolled.get(place, ())), *shrunk]

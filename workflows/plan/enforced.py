@@ -1,4 +1,6 @@
-"""Enforce mode for a commit that is not applied yet: which clusters are gated, and what starts their rollout."""
+"""Predict from git which clusters will be in enforce mode when a commit is applied, and what will
+start their rollout.
+"""
 
 from collections.abc import Iterable, Mapping
 
@@ -14,9 +16,9 @@ from workflows.verify.tree import Tree
 
 
 def enforced(after: Tree, before: Tree, places: Iterable[Place]) -> dict[Place, tuple[str, ...]]:
-    """Return the configured worker pool order of each cluster that is gated both before and after the commits.
+    """Return the `workerOrder` setting of each cluster that is in enforce mode both before and after the commits.
 
-    A gate that the commits themselves add does not count, because it may be applied too late.
+    A cluster for which these commits turn on enforce mode is left out, because its gate may be applied too late.
     """
     both = _gated_places(after) & _gated_places(before)
     return {place: names_in(after, place, "workerOrder") for place in places if place in both}

@@ -63,7 +63,7 @@ ANYWHERE = Place("", "", "")
 
 
 class NoPools(Exception):
-    """The tree contains no control plane or MachineDeployment, so nothing was compared."""
+    """`plan --git` found no control plane or MachineDeployment in the repository, so it has nothing to compare."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +78,9 @@ class Files:
     removed: dict[Place, list[Removal]] = field(default_factory=dict)
     """The pools that the commits scale down, delete or drop from the applied manifests, by cluster."""
     unread: dict[Place, list[str]] = field(default_factory=dict)
-    """The changes that may replace machines but could not be evaluated, by cluster.
+    """For each cluster, the changes that may replace machines but that `plan` could not evaluate.
 
-    The key ANYWHERE holds those not tied to one cluster.
+    Changes that belong to no particular cluster are stored under the special key ANYWHERE.
     """
     exempt: dict[Place, tuple[str, ...]] = field(default_factory=dict)
     """The pools that are exempt from the gate, as `control-plane` or `workers/NAME`, by cluster."""
@@ -156,10 +156,9 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
-    """Return the changed MachineDeployments with an unsupported rollout strategy, provided that some other changed pool
-    is valid.
+    """Return the changed MachineDeployments whose rollout strategy is unsupported. Empty if no other pool changed.
 
-    In enforce mode a run then rolls out the valid pools first, and fails only afterwards.
+    In enforce mode, a run first rolls out the other changed pools, and only then fails because of these.
     """
     ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
     wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]

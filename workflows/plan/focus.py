@@ -1,6 +1,6 @@
-"""Selection of the manifests in a git tree that one cluster's rollout depends on.
+"""Select the manifests in a git repository that one cluster's rollout depends on.
 
-`plan` leaves problems in the others to `verify`.
+`plan` validates only those. Problems in all other manifests are left for `verify` to report.
 """
 
 from collections.abc import Iterable, Iterator
@@ -16,8 +16,9 @@ from workflows.verify.tree import Applied, Tree
 
 
 def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
-    """Yield each cluster with a copy of the git tree in which only that cluster's objects, ClusterClass and templates
-    are to be validated.
+    """Yield each cluster together with a copy of `tree` that is set to validate only that cluster.
+
+    This covers the cluster's own objects, its ClusterClass and its templates.
     """
     members = (each for each in tree.judged if has_machines(each[1]) or each[1].is_a(MACHINE_HEALTH_CHECK))
     by_place = grouped((place_of(tree, each), each) for each in members)

@@ -1,4 +1,4 @@
-"""Predictability of the order in which a pool's machines are replaced."""
+"""Decide whether `plan` can predict the order in which a pool's machines are replaced."""
 
 from guards.core.model import Machine, Pool
 from guards.parameters import Scope

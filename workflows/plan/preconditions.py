@@ -29,11 +29,11 @@ _LOCAL = (Probe.REFERENCES, Probe.HOSTS)
 
 
 def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot, *, applied: bool) -> Snapshot:
-    """Run the enabled precondition probes, plus those that need only the management cluster or a local talosctl, and
-    return the snapshot with their results.
+    """Run the precondition probes, and return the snapshot with their results.
 
-    `applied` is true if `parameters` come from the installed WorkflowTemplate. Only then may the probes read the
-    Secrets that they name.
+    Probes that need only the management cluster or a local talosctl run even if they are not enabled. The probes may
+    read the Secrets named in `parameters` only if `applied` is true, which means that `parameters` come from the
+    installed WorkflowTemplate.
     """
     secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
     probes = dict.fromkeys((*_LOCAL, *_with_talosctl(), *parse_probes(parameters.preconditions)))

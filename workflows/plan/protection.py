@@ -34,10 +34,10 @@ def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]])
 
 
 def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
-    """Return the notices in `written`, with the `protect: true` errors recomputed from the live RolloutPermit instead
-    of the one in git.
+    """Return the notices computed from git (`written`), with their `protect: true` errors recomputed from the live
+    RolloutPermit.
 
-    They are returned unchanged if the live RolloutPermit was not read.
+    The notices are returned unchanged if the live RolloutPermit was not read.
     """
     if not (permit := dict(gate_of(snapshot).stored)):
         return tuple(written)
@@ -47,10 +47,10 @@ def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterab
 
 
 def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
-    """Return the planned pool deletion or scale-down with the live pool's name and machine count, or None if `gate
-    open` has lifted that pool's protection.
+    """Return the planned pool deletion or scale-down, updated with the name and machine count of the live pool.
 
-    If no live pool matches, return None, or the unchanged removal for a ClusterClass pool.
+    Return None if `gate open` has lifted the pool's protection, or if there is no such live pool. A ClusterClass pool
+    may have any name, so without a match its `removal` is returned unchanged.
     """
     pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
     if pool is None:

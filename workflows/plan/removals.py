@@ -49,9 +49,10 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 
 
 def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
-    """Yield a Removal for each pool whose manifest was applied before the commits but is not afterwards.
+    """Yield a Removal for each pool whose manifest is applied in `before` but no longer in `after`.
 
-    Clusters come last, because deleting one deletes its pools, even those exempt from pruning.
+    Removals caused by a dropped Cluster manifest are yielded last. Deleting a Cluster deletes all its pools, even those
+    that are exempt from pruning.
     """
     for applier, item, by in sorted(pruned.dropped(after, before), key=lambda each: each[1].is_a(CLUSTER)):
         place, kept = place_of(before, (applier, item)), by is not None and not pruned.deletes(by, item)

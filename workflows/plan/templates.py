@@ -70,12 +70,13 @@ def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]
 
 
 def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
-    """Return whether a template that was not found is certainly missing, and not just applied from outside the
-    repository.
+    """Return whether a referenced template that was not found in the repository is certainly missing.
 
-    That requires that the pool's templates are kept in this repository, and that all their sources could be read.
-    `replaced` lists, for each earlier reference that this one may have replaced, the Argo CD Applications or Flux
-    Kustomizations that applied its template.
+    It might instead be applied from elsewhere. That is ruled out only if the pool's templates are kept in this
+    repository, and all their sources could be read.
+
+    `replaced` has one entry for each template that the pool may have referred to before: the Argo CD Applications or
+    Flux Kustomizations that applied it.
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]

@@ -1,4 +1,7 @@
-"""Detection of changes that `plan` cannot evaluate. If there is one, it never reports that no machine is replaced."""
+"""Detect changes whose effect `plan` cannot evaluate.
+
+After such a change, `plan` never claims that no machine is replaced.
+"""
 
 import re
 from collections.abc import Iterator
@@ -67,7 +70,7 @@ def unapplied(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
 
 
 def _inputs(seen: Seen) -> dict[str, Any]:
-    """Return the Cluster's fields that can trigger a rollout but that the ClusterClass analysis does not evaluate."""
+    """Return the Cluster's fields whose change can start a rollout, but whose effect `plan` cannot predict."""
     cluster = seen.cluster
     found = {"spec.controlPlaneRef": [cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name")]}
     spec = cluster.root.at(*topology.TOPOLOGY)

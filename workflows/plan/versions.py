@@ -49,7 +49,7 @@ def version_skew(
 
 
 def delayed_workers(waiting: Iterable[Pool], *, gated: bool) -> Iterator[Insight]:
-    """Warn of workers that Cluster API deletes during the control plane's upgrade, and replaces only after it."""
+    """Warn that a worker deleted during a control-plane upgrade is not replaced until that upgrade has finished."""
     for pool in () if gated else waiting:
         yield Insight(
             level=Level.WARNING,

@@ -100,8 +100,9 @@ def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]
 
 
 def _overhead(parameters: Parameters, pool: Pool) -> timedelta:
-    """Return how much of a maintenance window is unavailable for replacing a machine: the time for health checks to
-    pass, plus the grace period for revoking a permit.
+    """Return the time that a maintenance window must allow in addition to the machine's replacement itself.
+
+    This is the time for health checks to become stable, plus the grace period for revoking a permit.
     """
     stable_for = timedelta(seconds=max((each.stable_seconds for each in _checks(parameters, pool)), default=0))
     return GRACE + (stable_for and stable_for + RESUMING)

@@ -106,8 +106,9 @@ class Blueprint(Part):
     """
 
     def with_values(self, values: Mapping[str, str]) -> "Blueprint":
-        """Return a copy of this cluster description with the mode, worker order, exempt pools and other settings from
-        the run parameters `values`.
+        """Return a copy of this cluster description with the run parameters `values` applied.
+
+        They set the mode, the worker order, the exempt pools and other settings.
         """
         order = [apart(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
         update: dict[str, Any] = {"parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)}}
@@ -133,7 +134,10 @@ class Blueprint(Part):
 
     @property
     def exempt(self) -> str:
-        """The value of the run parameter `exempt`: the keys of the exempt pools, separated by commas."""
+        """The value of the run parameter `exempt`, which lists the pools that roll out without permits.
+
+        An example is `control-plane,workers/gpu`.
+        """
         workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
         return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
 
@@ -217,7 +221,10 @@ def patch_version(version: str) -> str:
 
 
 def save(blueprint: Blueprint, path: Path) -> None:
-    """Write a snapshot file. Raises BadBlueprint if the path holds anything but an older snapshot, or OSError."""
+    """Write the cluster description to a `--snapshot` file.
+
+    Raises BadBlueprint instead of overwriting a file that is not a snapshot. May also raise OSError.
+    """
     if path.exists() and not path.read_text(encoding="utf-8", errors="replace").startswith(MARK):
         raise BadBlueprint(f"{path} already exists and is not a snapshot")
     document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)

@@ -104,7 +104,10 @@ def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
 
 
 def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
-    """Yield the first log line of each rule that was reported, except routine ones in enforce mode."""
+    """Yield the first log line of each rule that the simulated run reported.
+
+    In enforce mode, skip the rules that every rollout logs (ROUTINE).
+    """
     rules_seen = set(ROUTINE if rehearsal.enforce else ())
     for line in rehearsal.lines:
         if isinstance(line.event, Reported) and line.event.rule not in rules_seen:

@@ -44,7 +44,10 @@ def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
 
 
 def text(watch: Side, enforce: Side) -> str:
-    """Return the chart: one row per machine, then peak unavailability and each run's result."""
+    """Return a text chart that compares watch mode with enforce mode.
+
+    It has one row per machine, then the most machines down at once and each run's result.
+    """
     return "".join(f"{line.rstrip()}\n" for line in _lines(watch, enforce))
 
 

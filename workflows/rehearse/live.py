@@ -22,9 +22,10 @@ from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
 
 TELLING = timedelta(minutes=3)
-"""The shortest measured deletion time of a control-plane machine that `rehearse` uses.
+"""The minimum plausible time for deleting a control-plane machine.
 
-Shorter ones are treated as unknown, because they are underestimates.
+`rehearse` treats a shorter measured time as unknown. Such a time is too low because the control plane deletes the next
+machine without waiting for the new one to be Ready.
 """
 
 
@@ -79,10 +80,10 @@ def _pool(snapshot: Snapshot, seen: Seen, drain: timedelta | None = None) -> Poo
 
 
 def _deleting(seen: Seen, usual: timedelta | None) -> timedelta | None:
-    """Return the pool's estimated deletion time, or None if it is unknown or too short to trust.
+    """Return the estimated time to delete one of the pool's machines, or None if it is unknown or too short to trust.
 
-    A control plane does not wait for Ready before deleting the next machine, so its deletion time is underestimated.
-    Using that value would wrongly predict two replicas down at once.
+    A control plane deletes the next machine before the new one is Ready, so the measured time can be too short. With
+    such a value, the simulation would wrongly show two replicas down at once.
     """
     return None if usual is None or (seen.scope is Scope.CONTROL_PLANE and usual < TELLING) else usual
 

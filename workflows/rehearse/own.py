@@ -18,7 +18,7 @@ EXAMPLE = Blueprint(
     cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
 )  # fmt: skip
 BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
-"""The first simulated fault that triggers each rule, keyed by rule ID."""
+"""For each rule ID, a simulated fault that triggers the rule. If several do, the first in FAULTS is used."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,10 +74,10 @@ def example_play(name: str, settings: Settings) -> Play:
 def commit_play(
     blueprint: Blueprint, faults: Sequence[str], only: str | None, settings: Settings, source: Sequence[str]
 ) -> Play:
-    """Set up the simulation of a commit that upgrades all pools in scope, or just the pool `only`, with these faults
-    injected.
+    """Set up a simulated upgrade of the cluster, with the given faults injected. Raises ValueError.
 
-    `source` holds the command-line flags that selected the cluster. Raises ValueError.
+    It upgrades all pools in the run's scope, or just the pool named by `only`. `source` holds the command-line flags
+    that selected the cluster.
     """
     given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
@@ -120,9 +120,9 @@ def _places(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
 
 
 def _rolling(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
-    """Return the pools that the commit changes: `only`, or those in the scope.
+    """Return the pools that the simulated commit changes: the one named by `only`, or else all pools in `scope`.
 
-    Raises ValueError for an unknown pool.
+    Raises ValueError if no pool has that name.
     """
     known = {pool.name: pool for pool in blueprint.pools}
     if only is not None:

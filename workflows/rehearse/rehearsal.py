@@ -26,8 +26,9 @@ class Line(_Model):
 
 
 class Worst(_Model):
-    """The peak numbers of deleting, not Ready and down machines in the control plane or the workers during a
-    simulation, even if no poll saw them.
+    """The largest numbers of machines that were deleting, not Ready or down at once during a simulation.
+
+    They cover either the control plane or the workers, and include peaks that no poll saw.
     """
 
     deleting: int = 0

@@ -1,6 +1,6 @@
-"""Per-server history of a rehearsal: the original machine, the current one, and the downtime.
+"""The history of each simulated server in a `rehearse` run: its original Machine, its current Machine and its downtime.
 
-It records the simulation's true state, not what the steps observe.
+It records the simulation's true state, not what the workflow's steps observe.
 """
 
 from collections.abc import Iterable
@@ -16,21 +16,21 @@ READY = "Ready"
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """The state of one server. Times are simulated seconds since the first poll."""
+    """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
 
     scope: str
     was: str
-    """The name of the Machine on this server at the first poll."""
+    """The name of the Machine that ran on this physical server when the simulated run began."""
     now: str
     """The name of the latest Machine on this server, which equals `was` until it is replaced."""
     state: str = READY
-    """The latest Machine's state, such as Ready, draining or booting."""
+    """The state of the latest Machine on this server, such as Ready, draining or booting."""
     down_at: float | None = None
     """The time when the server first went out of service, or None."""
     since: float = 0.0
     """The time when the server last went into or out of service."""
     before: float = 0.0
-    """The server's total downtime in seconds up to the last time it went into or out of service (`since`)."""
+    """The seconds of downtime that the server had accumulated at the time `since`."""
 
     def down(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
@@ -46,7 +46,7 @@ class Frame:
 
 
 class Film:
-    """A recorder that adds a Frame whenever a server's state changes in the simulation."""
+    """A recorder that saves the state of all simulated servers, as a Frame, whenever one of them changes."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation

@@ -11,11 +11,14 @@ from workflows.live.document import RunStatus
 
 
 class Span(Document):
-    """A period during which one replica stayed in the same state."""
+    """A period during which one replica of a pool stayed in the same state.
+
+    A replica is a machine and its replacements.
+    """
 
     state: State
     machine: str
-    """The replica's current machine, or its last one if it has none."""
+    """The name of the Machine that filled this replica during the period or, if there was none, of the previous one."""
     waits_for: str
     """The reason for waiting, usually a message from Cluster API. Empty if unknown."""
     since: datetime
@@ -27,7 +30,9 @@ class Span(Document):
 
 
 class Slot(Document):
-    """The history of one replica whose machine was replaced or down during the run."""
+    """The history of one replica of a pool: a machine that was down or replaced during the run, and any that replaced
+    it.
+    """
 
     scope: str
     """The part of the cluster that the replica belongs to: `control-plane` or `workers`.
@@ -38,12 +43,15 @@ class Slot(Document):
 
     @property
     def was(self) -> str:
-        """The replica's machine when the run began. Empty if unknown."""
+        """The name of the Machine that filled this replica when the run began. Empty if unknown."""
         return "" if self.spans[0].state is State.STARTING else self.spans[0].machine
 
     @property
     def now(self) -> str:
-        """The replica's latest machine, which equals `was` if it was not replaced."""
+        """The name of the machine that last filled this replica.
+
+        If it was not replaced, this is the original machine (`was`).
+        """
         return self.spans[-1].machine
 
     @property
@@ -52,7 +60,7 @@ class Slot(Document):
 
     @property
     def away(self) -> tuple[Span, ...]:
-        """The spans during which the replica had no machine that was seen to be Ready."""
+        """The periods during which this replica had no machine that was known to be Ready."""
         return tuple(span for span in self.spans if span.state is not State.READY)
 
     @property

@@ -64,7 +64,7 @@ def _wanted(runs: list[Run], name: str) -> Run | None:
 
 
 def _events(reader: Reader) -> tuple[tuple[Warned, ...], tuple[str, ...]]:
-    """Return the Warning Events of other controllers, and the error message if they could not be read."""
+    """Return the namespace's Warning Events, except this tool's own, and an error message if they could not be read."""
     try:
         found = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _warning)
     except (Forbidden, Malformed) as error:

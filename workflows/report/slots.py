@@ -16,7 +16,7 @@ from workflows.report.record import Slot, Span
 EMPTY = (State.DELETING, State.ABSENT)
 
 Change = tuple[datetime, State, str, str]
-"""A replica's state change: its time, the new state, the machine and the reason for waiting."""
+"""A state change of one replica of a pool: (time, new state, machine name, what the machine is waiting for)."""
 
 
 @dataclass
@@ -25,9 +25,9 @@ class _Place:
     pool: str | None
     changes: list[Change] = field(default_factory=list)
     lost_at: datetime | None = None
-    """The time at which the run's event log dropped machine events, leaving this replica's state unknown.
+    """The time from which this replica's state is unknown, because the run's event log overflowed and dropped events.
 
-    None once a later event mentions the replica, or if none were dropped.
+    None if no events were dropped, or once a later event shows the state again.
     """
 
     def turn(self, at: datetime, state: State, machine: str, waits_for: str = "") -> None:
@@ -48,7 +48,7 @@ class _Place:
         return self.changes[-1][2]
 
     def takes(self, event: MachineChanged) -> bool:
-        """Return whether the new machine can be the replacement for this replica's machine."""
+        """Return whether the new machine in `event` can be the one that fills this vacated replica."""
         if self.state not in EMPTY or self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
             return False
         deleting_since = next((at for at, state, _, _ in self.changes if state is State.DELETING), event.at)
@@ -111,9 +111,10 @@ class _Places:
 
 
 def slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
-    """Return the replicas whose machine was replaced or unavailable, by scope and in the order of their first event.
+    """Return the timeline of each replica whose machine was replaced or unavailable during the run.
 
-    `present` holds the Machines that exist now. Their timestamps substitute for lost events.
+    Control-plane replicas come before workers, each in the order of their first event. `present` holds the Machines
+    that exist now, whose timestamps fill in for lost events.
     """
     places = _Places()
     for event in _with_lost_arrivals(events, ended_at, present):

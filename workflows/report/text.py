@@ -85,7 +85,10 @@ def sentence_and_brake(report: Report) -> tuple[str, tuple[str, ...]]:
 
 
 def remarks(report: Report) -> tuple[Mark, ...]:
-    """Return the report's events except failures, because the final status message is already shown above them."""
+    """Return the report's events, without failures.
+
+    The report already shows the failure in its final status message.
+    """
     return tuple(each for each in report.marks if not each.grave)
 
 

@@ -43,7 +43,8 @@ _CLUSTER_SCOPED = {
 }
 """Well-known cluster-scoped resources, as space-separated names by API group.
 
-A custom group always contains a dot, so the built-in groups without one are listed completely.
+The lists are complete for groups without a dot in their name. Only built-in groups have such names, so an unlisted
+resource in one of them can be reported as a mistake.
 """
 
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
@@ -79,8 +80,9 @@ def valid_selector(text: str) -> str:
 
 
 def passable_query(text: str) -> str:
-    """Return the PromQL query unchanged, or raise ValueError if it ends in a comparison that filters out the value 1,
-    which a health check needs to pass.
+    """Return the PromQL query unchanged, or raise ValueError if it can never pass as a health check.
+
+    A check passes only on samples of 1. A final comparison without `bool`, such as `== 0`, may drop all such samples.
     """
     found = None if _WEAKER_THAN_A_COMPARISON.search(text) else _FILTER.search(text)
     if found and not _COMPARISONS[found[1]](1, float(found[2])):

@@ -20,9 +20,9 @@ from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESO
 
 KUBECONFIGS = "capi-rollout-kubeconfigs"
 FOR_EXPORT = {"export": True}
-"""The pydantic validation context with which `export` rejects health checks that can never pass.
+"""The pydantic validation context that `export` passes to reject health checks that can never pass.
 
-Other commands must still be able to load such a config file.
+Other commands do not pass it, because they must still be able to load a config file with such a check.
 """
 
 
@@ -207,8 +207,9 @@ def _levels(cluster: Any) -> Iterator[tuple[_Location, str, Checks]]:
 
 
 def uncompiled_warning(site: Any) -> str:
-    """Return a warning if the config file has CEL health checks but the CEL library needed to validate them is not
-    installed. Otherwise return "".
+    """Return a warning if the config file's CEL health checks cannot be validated because the CEL library is missing.
+
+    Otherwise return an empty string.
     """
     try:
         for check in (check for cluster in site.clusters for check in checks_of(site, cluster)):

@@ -60,10 +60,10 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
 
 
 def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
-    """Yield each pool for which the `afterMachine` hook `name` would get no `prepared` input (the result of a matching
-    `beforeMachine` hook).
+    """Yield each pool in which the `afterMachine` hook `name` would get no `prepared` input.
 
-    Each pool comes with the names of the `beforeMachine` hooks that it does have.
+    That input is the result of a matching `beforeMachine` hook. Each item is the pool and the names of its
+    `beforeMachine` hooks.
     """
     for cluster in site.enforced:
         pools = {f"pool {pool.name}": pool.hooks for _, key, pool in _pools(cluster) if key not in cluster.exempt.keys}
@@ -134,7 +134,7 @@ def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
 
 
 def as_hook(given: Any) -> Hook:
-    """Return a Hook for a function or a Hera template, named after it."""
+    """Wrap a function or a Hera template in a Hook that takes its name. A Hook is returned unchanged."""
     if isinstance(given, Hook):
         return given
     name = getattr(given, "__name__", None) or getattr(given, "name", None)

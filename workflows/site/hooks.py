@@ -1,6 +1,6 @@
 """The model of a `hooks` section in the config file.
 
-It never imports hook code. Its docstrings become the reference page.
+This module never imports the user's hook code. The configuration reference page is generated from the docstrings here.
 """
 
 import re
@@ -21,7 +21,7 @@ HOOK_ACCOUNT = "capi-rollout-hook"
 RESERVED_ACCOUNTS = frozenset(
     f"capi-rollout-{name}" for name in ("runner", "remediator", "sensor", "event-source", "backstop")
 )
-"""The orchestrator's ServiceAccounts. Each can write permits or start a run that does."""
+"""The orchestrator's own ServiceAccounts. Hooks must not use them, because each can write permits or start a run."""
 LONGEST_NAME = 40
 """Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
 
@@ -140,8 +140,8 @@ class Hook(Part):
     template_ref: TemplateRef | None = None
     """A template in a separately installed WorkflowTemplate to run as the hook."""
     inputs: tuple[Annotated[str, AfterValidator(_value)], ...] = Field(default=(), strict=False)
-    """For a `templateRef` hook: the names of the run's values, such as `machine`, to pass as the template's input
-    parameters.
+    """For a `templateRef` hook: which of the values available to hooks, such as `machine`, to pass to the template as
+    input parameters.
     """
     with_: Annotated[dict[str, str], AfterValidator(_constants)] = Field(default={}, alias="with")
     """Additional inputs for the hook, as constant strings."""

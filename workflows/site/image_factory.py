@@ -34,8 +34,9 @@ class ImageFactory(Part):
 
     @property
     def spec(self) -> dict[str, Any]:
-        """The Image Factory schematic as a dict without its empty fields, because the Talos provider would always see
-        an empty list as a spec change.
+        """The Image Factory schematic as a dict, without its empty fields.
+
+        The Talos provider would treat an empty list as a spec change every time that it compares the specs.
         """
         return {key: value for key, value in self.model_dump(mode="json", by_alias=True).items() if value}
 

@@ -213,11 +213,14 @@ class Site(Part):
         cluster: str | None = None,
         pool: str | None = None,
     ) -> "Site":
-        """Return a copy with further hooks, for `export`, `hera_workflow_template` and `workflow_template`.
+        """Return a copy of the config with hooks added.
 
-        Each entry is a `Hook`, or a `@script` function or Hera template, which gives the hook its name. The entries
-        run after the hooks that the same level already has. Commands that read `rollout.yaml` do not know them:
-        `capi-rollout export` would remove them, so export from your program.
+        Pass the copy to `export`, `hera_workflow_template` or `workflow_template`. Each hook is a `Hook`, a `@script`
+        function or a Hera template; the last two give the hook their own name. Added hooks run after those already set
+        at the same level (top level, cluster or pool).
+
+        CLI commands read only `rollout.yaml`, so `capi-rollout export` would remove these hooks. Export from your
+        program.
 
         Args:
             cluster: `NAME` or `NAMESPACE/NAME`. Default: all enforced clusters.
@@ -262,7 +265,10 @@ class Site(Part):
         return self._hook_files
 
     def without_imports(self) -> "Site":
-        """Return a copy whose WorkflowTemplate has placeholders for `python` hooks, and is built without their code."""
+        """Return a copy of this config that does not import the code of `python` hooks.
+
+        A WorkflowTemplate built from the copy has placeholders for those hooks.
+        """
         site = self.model_copy()
         site._hook_files = replace(self._hook_files, importable=False)
         return site
@@ -327,8 +333,10 @@ class Site(Part):
         return self.events.enabled and any(map(self.adapter_of, self.clusters))
 
     def asked_parameters(self, cluster: Cluster) -> dict[str, str]:
-        """Return a cluster's own `parameters`, with inherited remediation turned off if its provider does not support
-        it.
+        """Return the `parameters` that the config file sets for this cluster.
+
+        If remediation is enabled at the top level but the cluster's provider does not support it, `maxRemediations` is
+        set to 0.
         """
         adapter = self.adapter_of(cluster)
         inherits = self.remediation.enabled or "maxRemediations" in self.parameters
@@ -337,10 +345,10 @@ class Site(Part):
         )
 
     def own_parameters(self, cluster: Cluster) -> dict[str, str]:
-        """Return the run parameters that the config file sets for this cluster in particular.
+        """Return the run parameters that are specific to this cluster.
 
-        They always include `enforce` for a cluster in enforce mode, even if it is set at the top level, because a
-        cluster that is not in the config file has no gate.
+        `enforce` is set per cluster even if the config file sets it at the top level. As a global default it would also
+        apply to clusters that are not in the config file, which have no gate.
         """
         provider = self.provider_of(cluster)
         own = self.asked_parameters(cluster) | (
@@ -415,7 +423,10 @@ class Site(Part):
 
     @property
     def windows_of_runs(self) -> dict[str, str]:
-        """The top-level maintenance windows as a run parameter. Empty if there are none."""
+        """The `windows` run parameter, built from the config file's top-level maintenance windows.
+
+        Empty if it has none.
+        """
         return {"windows": "; ".join(self.windows)} if self.windows else {}
 
     def infrastructure_in(self, namespace: str) -> tuple[Kind, ...]:

@@ -27,7 +27,7 @@ class PatchSource:
 
 @dataclass(frozen=True, slots=True)
 class PatchSources:
-    """The source form of all patches in the config file. It is ignored when two Sites are compared."""
+    """All Talos patches of the config file, as the user wrote them. They are ignored when two Sites are compared."""
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)
     """Each pool's Talos patches as the user wrote them, keyed by (namespace, cluster, pool)."""

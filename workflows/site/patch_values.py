@@ -18,7 +18,7 @@ NOT_TEXT = re.compile(
 )
 """Fields that Talos reads as a boolean or number, so that `0o644` and `420` mean the same."""
 TEXT_MAPS = re.compile(r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]nnotations|Taints|Args|Headers|Tags)")
-"""Maps in which every value is text, whatever its key."""
+"""Matches the names of Talos config maps, such as `sysctls` or `nodeLabels`, whose values are all strings."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -75,7 +75,10 @@ class _Patches:
         self._read: dict[tuple[int, str], PatchSource] = {}
 
     def as_text(self, pool: Node, sources: list[PatchSource]) -> Node:
-        """Return the pool with its patches and versions as text, and append the patches to `sources`."""
+        """Return the pool with its versions converted to strings and each Talos patch replaced by its text.
+
+        The patches are also appended to `sources`.
+        """
 
         def text(entry: Node) -> Node:
             key = id(entry), pool.text("talosVersion")

@@ -16,9 +16,9 @@ _NAMES_A_CLUSTER = (CLUSTER_LABEL, f"{MARK}cluster")
 
 
 class Batch:
-    """A caching ManagementCluster for one poll of each of `clusters`, given as (namespace, name).
+    """A ManagementCluster wrapper that caches responses, so that several clusters can be read with shared requests.
 
-    It never refreshes.
+    `clusters` holds their (namespace, name) pairs. The cache is never refreshed, so poll each cluster only once.
     """
 
     def __init__(self, cluster: ManagementCluster, clusters: Collection[tuple[str, str]]) -> None:

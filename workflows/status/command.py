@@ -78,7 +78,7 @@ def status(
     every: Annotated[bool, typer.Option("--all", help="One row for each cluster of the config file.")] = False,
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
 ) -> None:
-    """Show what is being replaced or held, what it waits for, the time left, and what needs attention."""
+    """Show a rollout's progress: machines being replaced or blocked, the reason, the time left, and any problems."""
     from workflows.live.document import document
     from workflows.status.show import show
 

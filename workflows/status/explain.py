@@ -25,7 +25,7 @@ from workflows.live.suspended import suspended_in_argo
 
 
 def explanation(now: Situation) -> tuple[str, tuple[str, ...]]:
-    """Return the paragraph, and the commands to run next."""
+    """Return the paragraph that `explain` prints about the rollout's state, and the commands to run next."""
     paragraph, commands = _of_rollout(now)
     missing = [each for each in left_open(now) if _reason(each) not in paragraph]
     sentences = [_reason(each) for each in missing]
@@ -79,10 +79,10 @@ def _is_wait(insight: Insight, poll: Poll) -> bool:
 
 
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
-    """Return the notices for `explain` to show if the gate holds the rollout until a run, an operator or a controller
-    acts. Otherwise return none.
+    """Return the notices that `explain` shows while the gate blocks the rollout. Empty if nobody has to act.
 
-    The gate's own notice comes first, because it refers to its commands by number.
+    The one who must act may be a run, an operator or a controller. The gate's own notice comes first, because its text
+    refers to the suggested commands by number.
     """
     actionable = (each for each in of_gate(now) if each.commands)
     first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)
@@ -96,8 +96,9 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 
 
 def _waited_for(now: Situation) -> Scope | None:
-    """Return the scope (control plane or workers) whose rollout is being waited for: the unfinished one that a run is
-    monitoring, else the first unfinished one, else None.
+    """Return which rollout `explain` describes: the control plane's or the workers'. None if both are finished.
+
+    If both are unfinished, prefer the one that a run is monitoring, then the first.
     """
     scopes = [scope for scope in now.poll.scopes_with_pools if unfinished(now.poll.snapshot, (scope,))]
     return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)

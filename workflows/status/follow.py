@@ -25,9 +25,10 @@ def follow(
     act: Callable[[Situation], None] | None = None,
     idle: Callable[[], None] | None = None,
 ) -> Result:
-    """Show every poll until the active run, or else the next one, has ended, and return its result.
+    """Poll the cluster and show its status until the active run ends, then return that run's result.
 
-    `act` is called with each poll after it is shown. `idle` is called once, the first time there is no active run.
+    If no run is active, wait for the next one. `act` is called after each poll is shown. `idle` is called once, the
+    first time that no run is active.
     """
     reader.watch()
     started = reader.poller.clock.now()

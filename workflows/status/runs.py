@@ -66,11 +66,12 @@ def remembered(ledger: LeaseState, name: str = "") -> str:
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
-    A run that waits for the cluster's mutex is terminated instead, because Argo would stop it only once it got the
-    mutex. So is a run whose step pod cannot start: its report would not start either, and it would keep the mutex for
-    days. A hook's pod does not count.
+    Two kinds of run are terminated instead. One is waiting for the cluster's mutex: Argo would not stop it until it got
+    the mutex. The other has a step pod (not a hook pod) that cannot start: its report pod would not start either, so it
+    would hold the mutex for days.
 
-    Argo ignores a shutdown while `spec.suspend` is set, so the same write removes it. No Suspend node is resumed.
+    The same write removes `spec.suspend`, because Argo ignores a shutdown while that is set. No Suspend node is
+    resumed.
     """
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}

@@ -116,7 +116,11 @@ class ArgoServer:
         raise Unreachable(f"{seen}, which is not a response of Argo's API. {_CHECK_ADDRESS}")
 
     def _send(self, what: str, request: dict[str, Any]) -> Any:
-        """Send one request. It runs in a thread because the timeout of requests bounds only each read."""
+        """Send one HTTP request, with a limit on its total time.
+
+        It runs in a thread because the `requests` library applies its timeout to each read, and not to the whole
+        request.
+        """
         done: queue.SimpleQueue[Any] = queue.SimpleQueue()
 
         def send() -> None:

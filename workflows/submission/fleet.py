@@ -50,9 +50,10 @@ class Turn:
 
 
 def in_order(targets: Sequence[Target], roll: Callable[[Turn], Result]) -> list[Turn]:
-    """Roll out the targets in order until one does not succeed, and return a Turn for every target.
+    """Roll out the target clusters in order, and stop at the first that does not succeed.
 
-    `roll` submits a run, records its name in the Turn, and waits for its result.
+    Return a Turn (one cluster's state and result) for every target. `roll` submits a run, records its name in the Turn,
+    and waits for its result.
     """
     turns = [Turn(target) for target in targets]
     for turn in turns:

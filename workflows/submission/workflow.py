@@ -112,7 +112,9 @@ def wait(
 
 
 def _instance_id(template: Object, target: Target) -> str | None:
-    """Return the controller's instance ID from the config file or, without one there, from the applied template."""
+    """Return the Argo controller's instance ID, from the config file or else from the applied
+    WorkflowTemplate's label.
+    """
     applied = label(template, INSTANCE_LABEL)
     if applied and target.instance_id and applied != target.instance_id:
         raise Problem(

@@ -35,9 +35,9 @@ class Configuration:
     """A machine configuration after some patches, reduced to what the checks need."""
 
     documents: Mapping[tuple[str, str], str]
-    """The additional Talos config documents besides the main one, keyed by (kind, name).
+    """The Talos config documents other than the main one, keyed by (kind, name).
 
-    Each value describes whether it was generated or added by a patch.
+    Each value states where the document came from, for messages: it was either generated or added by a patch.
     """
     uncertain: frozenset[str] = frozenset()
     """The Talos document kinds that may or may not be present, because only bootstrap providers newer than the tested
@@ -93,7 +93,9 @@ class Configuration:
             yield image, f"{image.text()} is not published: from v1.14 on, use an installer of the Talos Image Factory"
 
     def warnings(self) -> Iterator[Fault]:
-        """Yield the faults that prevent a machine from starting only under a newer bootstrap provider."""
+        """Yield the patch conflicts that keep a machine from starting only if the bootstrap
+        provider uses Talos 1.14+.
+        """
         for node, text in self._conflicts(uncertain=True):
             yield node, f"with a bootstrap provider built on Talos 1.14 or newer, {text}"
 

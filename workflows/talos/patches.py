@@ -42,7 +42,7 @@ VERBS = ("add", "replace", "remove", "move", "copy", "test")
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")
 """The top-level keys of the main Talos configuration document. All other documents have apiVersion and kind."""
 WHOLE = ("", "/", "/machine", "/cluster")
-"""JSON pointers to whole sections of the configuration, without which a machine cannot start."""
+"""JSON pointers to the whole Talos configuration and its main sections. If a patch removes one, no machine can boot."""
 EMPTIED = "removes the generated configuration, so no machine could boot"
 FIELDS = {
     "machine": frozenset(
@@ -83,7 +83,10 @@ def faults(document: Node, talos_version: str) -> Iterator[Fault]:
 
 
 def _part(document: Node, known: bool) -> Iterator[Fault]:
-    """Yield the faults in a partial configuration. If `known` is true, fields missing from FIELDS are faults."""
+    """Yield the errors in a Talos strategic merge patch.
+
+    `known` means that FIELDS is complete for the pool's Talos version, so that any other field is an error.
+    """
     keys = document.entries()
     if not keys:
         seen = str(document.value)[:40]

@@ -75,7 +75,11 @@ class Which:
 
 
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Add the flags of `Which` and one flag per run parameter to a command, which gets a `Which` as first argument."""
+    """Return a decorator that gives a CLI command the shared flags, such as `--kubeconfig`, and one flag per run
+    parameter.
+
+    The command receives their values in its first argument, a `Which` object.
+    """
     knobs = tuple(knob for knob in ASKED if knob.name not in without)
     _, *shared = inspect.signature(Which).parameters.values()
 

@@ -19,7 +19,10 @@ ARGO_NAMESPACE = "argo"
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """One cluster's rollout: its validated parameters, the values given for them, and the namespace of its runs."""
+    """The cluster that a command acts on, with its validated run parameters and the namespace of its runs.
+
+    `given` holds the cluster's name and namespace, and the parameters that the caller set explicitly.
+    """
 
     parameters: Parameters
     given: dict[str, str]
@@ -30,9 +33,9 @@ class Target:
     None if it is unset, or if the runs use a namespace other than `argo.namespace`.
     """
     deadline: str = RUN_DEADLINE
-    """The maximum run duration from the config file's `argo.deadline`.
+    """The maximum duration of a run, from `argo.deadline` in the config file.
 
-    The default applies if the runs use a namespace other than `argo.namespace`.
+    That setting is ignored, and RUN_DEADLINE is used, for runs in a namespace other than `argo.namespace`.
     """
     warning: str = ""
     """A warning if the config file does not list the cluster, else empty."""
@@ -53,9 +56,10 @@ FLAGS = Hints()
 
 
 def resolve(site: "Site | None", namespace: str | None, given: dict[str, str], hints: Hints = FLAGS) -> Target:
-    """Fill in the cluster and the namespaces from the config file, then validate everything. Raises Problem.
+    """Return the Target for the `given` parameters, taking a missing cluster name or namespace from the config file.
 
-    Only the given values are submitted; the defaults are those of the WorkflowTemplate.
+    Raise Problem if a value is invalid. Other defaults are not submitted with the run, because the WorkflowTemplate
+    supplies them.
     """
     given = split_cluster(given)
     clusters = site.clusters if site else ()

@@ -46,10 +46,10 @@ class Release:
 
 
 class Charts:
-    """The Helm charts of a tree.
+    """The Helm charts in the repository being verified.
 
-    `helm` is the program; if None, charts are reported but not rendered. No symlink in a chart may point outside `top`,
-    because helm follows symlinks.
+    `helm` is the helm program, or None to report the charts without rendering them. A symlink in a chart must not point
+    outside the folder `top`, because helm would follow it.
     """
 
     def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: Files | None = None) -> None:
@@ -98,7 +98,7 @@ class Charts:
     def alone(self, folders: list[str]) -> list[Build]:
         """Render the charts that no Application or HelmRelease uses, with their default values.
 
-        Without helm, return one warning for all of them instead of hundreds.
+        Without helm, return a single warning for all these charts, because there may be hundreds.
         """
         if self._helm is not None or len(folders) < 2:
             return [self.build(each, None) for each in folders]

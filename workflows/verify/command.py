@@ -88,9 +88,9 @@ def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
 
 
 def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
-    """Print the report and exit. Fail if something that was requested could not be verified.
+    """Print the `verify` report and set the exit code.
 
-    `asked` is true if the user passed --since.
+    Fail also if the requested files or changes could not be verified. `asked` is true if the user passed --since.
     """
     from guards.core.wording import few
     from workflows.verify.findings import Level

@@ -13,7 +13,7 @@ LINKS = 8
 
 
 class Commit:
-    """The files at the merge base of the named commit and `tip`: the baseline for a change.
+    """The files of the git commit that a change is compared with: the merge base of the commits `name` and `tip`.
 
     `tip` is HEAD by default, or the full hash of another commit.
     """
@@ -73,9 +73,10 @@ class Commit:
                 yield os.path.normpath(f"{folder}/{os.path.relpath(name, root)}")
 
     def on_disk(self, folder: str, scratch: str) -> str:
-        """Return a directory with the folder's content at this commit, written to `scratch` if the folder has changed.
+        """Return a directory on disk that holds the folder as it was at this commit.
 
-        Symlinks become files. Archives from `helm dependency build` are in no commit, so the current ones are used.
+        That is `folder` itself if it is unchanged, else a copy in `scratch`. In the copy, symlinks become files. Chart
+        archives from `helm dependency build` are not in git, so they are copied from the working tree.
         """
         root = self.repository.inside(folder)
         if not below(root, [*self.changed]):

@@ -1,4 +1,4 @@
-"""Time and memory limits for verifying one tree, which may be hostile."""
+"""Time and memory limits for running `verify` on one repository, whose content may be malicious."""
 
 import signal
 import threading

@@ -138,7 +138,7 @@ def _walked(top: str, *, dots: bool = False) -> Iterator[str]:
 
 
 class Without:
-    """A view of a tree whose listings omit excluded files. Such files can still be read by name."""
+    """A wrapper around `Files` that hides excluded files from folder listings. They can still be read by path."""
 
     def __init__(
         self, files: Files, folder: str, patterns: tuple[str, ...], in_git: Callable[[str], bool] = lambda path: True

@@ -35,7 +35,10 @@ class Finding:
 
 
 def finding(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
-    """Return an error finding. The default `next` command opens the file at the line."""
+    """Return an error finding.
+
+    `next` is the command suggested to the user; by default it opens the file at the line.
+    """
     command = next or f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
     return Finding(rule, Level.ERROR, place, str(what), text, command)
 
@@ -45,10 +48,10 @@ def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str
 
 
 def verify_what(prints: str) -> str:
-    """Return a shell command that runs the command `prints` and verifies its output, for content that `verify` cannot
-    build.
+    """Return a shell command with which a user can verify manifests that `verify` cannot build itself.
 
-    The output goes to a temporary folder outside the repository, because it may contain Secrets.
+    `prints` is the command that prints those manifests. Its output goes to a temporary folder outside the repository,
+    because it may contain Secrets.
     """
     return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && capi-rollout verify "$built"'
 

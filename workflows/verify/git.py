@@ -114,7 +114,9 @@ class Repository:
         return {f"{each}.{key}": value for each in drivers for key, value in _NO_FILTER.items()}
 
     def holds_open(self, path: str) -> bool:
-        """Return whether the file is not ignored by git and not encrypted by git-crypt or transcrypt."""
+        """Return whether git would store this file in plaintext: it is neither ignored nor encrypted by git-crypt or
+        transcrypt.
+        """
         id = self._staged.get(self.inside(path))
         return self.holds(path) and not (id and self.content(id).startswith(ENCRYPTED))
 
@@ -219,9 +221,9 @@ def run(folder: str, *arguments: str, settings: Mapping[str, str] | None = None)
 
 
 def _environment(settings: Mapping[str, str]) -> dict[str, str]:
-    """Return git's environment, with `settings` appended to any GIT_CONFIG_* variables that CI has set.
+    """Return the environment for git, with `settings` appended to any GIT_CONFIG_* variables that CI has set.
 
-    The environment is used because it accepts any key name.
+    The settings are passed as variables because these can hold any git config key name.
     """
     known = {key: value for key, value in os.environ.items() if key not in OF_A_HOOK} | OFFLINE
     first = int(known.get("GIT_CONFIG_COUNT") or 0)

@@ -38,7 +38,7 @@ Rule = Callable[[Tree], Iterator[Finding]]
 def broken(tree: Tree) -> Iterator[Finding]:
     """Yield the repository's kustomize build errors and YAML parse errors.
 
-    Errors in unused files are reported with the manifests that nothing applies, if there are such manifests.
+    If the repository has manifests that no GitOps tool applies, errors in unused files are grouped with those.
     """
     for applier in tree.subjects:
         yield from applier.problems
@@ -92,7 +92,10 @@ class Report:
     findings: tuple[Finding, ...]
     files: int
     objects: int
-    """The number of objects that `verify` checked, excluding those that nothing in the repository applies."""
+    """The number of objects that `verify` checked.
+
+    Objects that the repository contains but never deploys are not counted.
+    """
     unseen: str = ""
     """The reason why the changes since the `--since` commit were not verified. Empty if they were."""
     fetch: str = ""
@@ -100,7 +103,9 @@ class Report:
     same: bool = False
     """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
     unreached: int = 0
-    """The number of objects that the rules check but that nothing in the tree applies."""
+    """The number of objects of the kinds that `verify` checks that are in the repository but are never deployed from
+    it.
+    """
     left_out: int = 0
     """The number of YAML files that the user excluded."""
     elsewhere: int = 0
@@ -168,7 +173,8 @@ def _changed(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Opt
 def _found(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
     """Evaluate the rules and yield their findings.
 
-    Errors in manifests that nothing applies become warnings, since these may be samples or be applied from elsewhere.
+    An error becomes a warning if no Argo CD or Flux object applies the manifest. Such a manifest may be a sample, or be
+    applied from outside this repository.
     """
     rules = tuple(rules)
     for reached in (True, False):

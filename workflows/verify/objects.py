@@ -1,4 +1,4 @@
-"""A Kubernetes object from the tree, with the file and line of each value."""
+"""A Kubernetes object from the repository being verified, with the file and line of each value."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -163,7 +163,10 @@ class Object:
         return self.root.nearest(*path)[0].place
 
     def changed(self, root: Node) -> "Object":
-        """Return a copy with new content, adding the current name to the history of names."""
+        """Return a copy of the object with `root` as its content.
+
+        The copy remembers the previous namespace and name in `names`.
+        """
         return replace(self, root=root, names=(*self.names, (self.namespace, self.name)))
 
 

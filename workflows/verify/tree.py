@@ -32,7 +32,9 @@ PLACEHOLDER = "${"
 """The text that marks an object's name as part of a `clusterctl generate` template, which is never applied as it is."""
 
 BRINGS = re.compile(r"kind\W+(Application|ApplicationSet|Kustomization|HelmRelease)\b")
-"""Matches the kind of an Argo CD or Flux object, such as Application, in a template that `verify` does not render."""
+"""Matches text such as `kind: Application`, to detect Argo CD or Flux objects in templates that `verify` does not
+render.
+"""
 
 Applied = tuple[Applier, Object]
 """A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
@@ -56,11 +58,11 @@ class Tree:
     subjects: list[Applier] = field(default_factory=list)
     """The Applications, Kustomizations and folders whose objects are being checked.
 
-    References are resolved among all of them, checked or not.
+    References from those objects may also resolve to objects outside this list.
     """
     reached: bool = True
-    """True if this view of the repository checks the manifests that are deployed, False if it checks those that nothing
-    applies.
+    """Selects the manifests to check: True for those that Argo CD or Flux deploys, False for those that nothing
+    deploys.
     """
     in_git: Callable[[str], bool] = lambda path: True
     """A predicate that is False for git-ignored paths."""
@@ -90,20 +92,22 @@ class Tree:
         return [(applier, item) for applier in self.subjects for item in applier.objects]
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """Return the objects that have this name and satisfy `means`.
+        """Return the objects that a reference by name may point to: those with this name for which the predicate
+        `means` is true.
 
-        Prefer those that `applier` itself applies, then those applied to the same cluster, then any.
+        Prefer objects applied by the same Application, Kustomization or folder (`applier`). If there are none, prefer
+        objects applied to the same cluster.
         """
         named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
         own = [each for each in named if each[0] is applier]
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return all objects that a reference in one of `applier`'s objects could point to, grouped by the key function
-        `by`.
+        """Return all objects that the objects of this Application or Kustomization could refer to, grouped by the key
+        function `by`.
 
-        The result is cached, because there may be a thousand clusters. Objects that nothing applies are visible only to
-        each other.
+        A deployed object cannot refer to one that nothing deploys. The result is cached, because there may be a
+        thousand clusters.
         """
         if (by, applier.reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not applier.reached)
@@ -125,7 +129,10 @@ class Tree:
         return {os.path.realpath(path) for path in self.used}
 
     def of(self, *, reached: bool) -> "Tree":
-        """Return a view of the tree that checks either the applied content (`reached`) or the unapplied content."""
+        """Return a view of the repository that limits which manifests the rules check.
+
+        If `reached` is True, they check the manifests that Argo CD or Flux applies. Otherwise they check the rest.
+        """
         return replace(self, subjects=[each for each in self.appliers if each.reached is reached], reached=reached)
 
     def governed(self, path: str) -> bool:
@@ -162,8 +169,9 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
 
 
 def _bring_appliers(tree: Tree) -> bool:
-    """Return whether unrendered charts or Flux operator ResourceSets may create more Applications, Kustomizations or
-    HelmReleases.
+    """Return whether `verify` may be missing some Applications, Kustomizations or HelmReleases.
+
+    Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
     """
     texts = (tree.sources.text(path) or "" for path in (() if tree.charts.renders else tree.templates))
     sets = (json.dumps(item.plain) for item in tree.written if item.kind == "ResourceSet")
@@ -173,7 +181,8 @@ def _bring_appliers(tree: Tree) -> bool:
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     """Yield all Applications, Kustomizations, HelmReleases and plain folders that apply objects in the repository.
 
-    If some may be hidden from `verify`, manifests that nothing refers to count as applied.
+    Manifests that nothing refers to count as applied too, unless `verify` is sure that it sees everything that deploys
+    them.
     """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
@@ -212,10 +221,10 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Yield an unreferenced folder or kustomization, with `reached` set to whether it counts as deployed.
+    """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
 
-    Each clusterctl template in it is yielded separately, as not deployed. `known` is true if the repository shows which
-    Argo CD or Flux objects apply its machine pools.
+    `known` is true if the repository shows what deploys its machine pools; an unreferenced folder then normally counts
+    as not deployed. Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
     open_ = [item for item in build.objects if PLACEHOLDER in item.name]

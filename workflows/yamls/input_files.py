@@ -58,7 +58,10 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
 
 
 def _check_expanded(level: list[Node], start: Place) -> None:
-    """Raise OverLimit if the documents are too large or too deep with aliases expanded, which a small file can be."""
+    """Raise OverLimit if expanding the YAML aliases makes the documents too large or too deep.
+
+    Even a small file can do that.
+    """
     characters = 0
     for _ in range(MAX_LEVELS):
         below: list[Node] = []

@@ -1,7 +1,9 @@
 """Parse YAML into nodes with source locations. Unknown tags are treated as data, and alias expansion is limited.
 
-The parser uses the events of libyaml, which stops at 1,000 levels, rather than its nodes. That takes half the time and
-lets an alias share one value; rebuilding the value for each use would hang on nine lines of nested aliases.
+The nodes are built from libyaml's parser events, which takes half the time of using libyaml's own nodes. libyaml stops
+at 1,000 levels of nesting.
+
+All uses of an alias share one value. Copying it for each use would hang on just nine lines of nested aliases.
 """
 
 import re

@@ -1,4 +1,6 @@
-"""Count the machines that are unavailable in the worst case, in which the controllers use every permit."""
+"""Count the machines that would be unavailable in the worst case: if the controllers made every removal that has a
+permit.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -36,7 +38,8 @@ def _names(permit: Permit, target: Machine | MachineSet) -> bool:
 def _is_spent_by_update(permit: Permit, machine: Machine) -> bool:
     """Return whether an in-place update has used up the permit.
 
-    The Machine outlives its update, so the policy rejects a permit that is older than its Updating condition.
+    An updated Machine still exists, so its permit could be used again. To prevent that, the admission policy ignores a
+    permit that is older than the Machine's Updating condition.
     """
     changed = machine.update_changed_at
     return changed is not None and permit.granted_at is not None and changed >= permit.granted_at
@@ -55,12 +58,15 @@ def usable_by(permit: Permit, snapshot: Snapshot) -> Pool | None:
 
 
 def outstanding(snapshot: Snapshot) -> tuple[Permit, ...]:
-    """Return the permits that are neither revoked nor spent."""
+    """Return the permits that a controller can still use: not revoked, and not used yet."""
     return tuple(p for p in gate_of(snapshot).permits if p.revoked_at is None and usable_by(p, snapshot))
 
 
 def counted(poll: Poll) -> tuple[Permit, ...]:
-    """Return the permits that may still allow a removal, including just-revoked ones and one-machine overrides."""
+    """Return the permits that may still allow a removal.
+
+    This includes permits that were revoked a moment ago, and an operator's manual overrides for single machines.
+    """
     return poll.once(_counted)
 
 
@@ -87,7 +93,9 @@ def overridden(poll: Poll, permit: Permit) -> bool:
 
 
 def remaining(poll: Poll, pool: Pool, permits: Iterable[Permit] = ()) -> int:
-    """Count the pool's stable machines that certainly stay if the given permits are used."""
+    """Count the pool's machines that have been available for long enough and that remain even if all `permits` are
+    used.
+    """
     snapshot, permits = poll.snapshot, tuple(permits)
     if pool.scope is Scope.CONTROL_PLANE:
         return sum(is_stable(m, poll) and not any(_names(p, m) for p in permits) for m in snapshot.machines_in(pool))
@@ -106,7 +114,9 @@ def _floor(machine_set: MachineSet, permits: Iterable[Permit]) -> int:
 
 
 def expected_to_go(poll: Poll, pool: Pool) -> list[Machine]:
-    """Return the machines still in the pool whose removal is permitted or follows from a MachineSet scale-down."""
+    """Return the pool's machines that are about to be removed, because of a permit or because their MachineSet is
+    scaled down.
+    """
     snapshot, permits = poll.snapshot, counted(poll)
     if pool.scope is Scope.CONTROL_PLANE:
         return [m for m in snapshot.machines_in(pool) if any(_names(p, m) for p in permits)]

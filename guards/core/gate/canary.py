@@ -21,9 +21,9 @@ def settings(poll: Poll, pool: Pool) -> Canary:
 
 
 def approval(poll: Poll, pool: Pool, _removal: Removal) -> Iterator[Wait]:
-    """Yield a wait if an approval stop before the pool's next removal has not been approved.
+    """Yield a wait if the pool's next removal needs a manual approval that has not been given.
 
-    Stops are derived only from the Machines, so a new pod or run cannot miss one.
+    The required approvals are derived only from the Machines, so a new pod or run cannot miss one.
     """
     if not poll.parameters.canary:
         return
@@ -49,9 +49,9 @@ def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
 
 
 def leads(poll: Poll, single: Pool, later: Pool) -> bool:
-    """Return whether `single` is a one-machine pool that was updated before the pool `later`.
+    """Return whether `single` has only one machine and was updated before the pool `later`.
 
-    If so, the approval after its first machine must be given before `later` rolls out.
+    If so, `later` must wait for the manual approval that is due after the first machine of `single`.
     """
     if single.replicas != 1:
         return False

@@ -15,11 +15,13 @@ from guards.shared.check_specs import Check, decode
 from guards.shared.durations import format_duration
 
 ROUTINE = "routine"
-"""The notification key shared by the routine health check waits, so that they notify only once."""
+"""The notification key for a wait on a health check that is not failing: it has no result yet, or must keep passing for
+`stableFor`. These waits share the key, so that they notify only once.
+"""
 SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
-"""How long a health check may fail before the Node's Ready condition reflects the same failure.
+"""How long a Node may still show Ready after a fault that already makes a health check fail.
 
-SILENT applies if the kubelet stops responding, and REPORTED if it reports the failure.
+SILENT applies if the kubelet stops responding. REPORTED applies if the kubelet reports the fault itself.
 """
 
 
@@ -31,12 +33,18 @@ def checks_of(poll: Poll, pools: Collection[str]) -> list[Check]:
 
 
 def longest_stable_for(poll: Poll, pool: Pool) -> timedelta:
-    """Return how long a new pod must see the checks pass before it may permit the pool's next removal."""
+    """Return the longest `stableFor` among the pool's health checks.
+
+    A newly started step must see the checks pass for that long before it may permit the pool's next removal.
+    """
     return timedelta(seconds=max((check.stable_seconds for check in checks_of(poll, [key_of(pool)])), default=0))
 
 
 def check_wait(poll: Poll, check: Check, after: datetime | None, occasion: str) -> Wait | None:
-    """Return a reason to wait, or None if the check has passed for its `stableFor` period since `after`."""
+    """Return the reason to wait for this health check, or None if it has passed for its whole `stableFor` period.
+
+    If `after` is given, only the time after it counts towards that period.
+    """
     reading = poll.snapshot.readings.get(check)
     if reading is None:
         return Wait("check", f"check {check} has not been evaluated yet", key=ROUTINE)

@@ -48,7 +48,7 @@ def controller_log(pool: Pool) -> str:
 
 
 def mark(poll: Poll, machine: str) -> str:
-    """Return the command that makes a controller remove this Machine first."""
+    """Return the kubectl command that annotates this Machine to be removed before the others in its pool."""
     return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}=true")
 
 

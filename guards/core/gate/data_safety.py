@@ -28,9 +28,10 @@ def skips_the_queue(poll: Poll, removal: Removal) -> bool:
 
 
 def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the other unfinished replacements that count toward the concurrency limit for this removal.
+    """Return the other unfinished replacements that count toward the limit on simultaneous replacements when deciding
+    on this removal.
 
-    A replacement counts if its pool or the removal's pool has a soak time or a health check.
+    A replacement counts if its pool or `pool` has a soak time, a health check or a per-machine hook.
     """
     others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
     guarded = is_guarded(poll, key_of(pool))
@@ -38,9 +39,10 @@ def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacemen
 
 
 def holding(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the unfinished replacements that block this removal by the limit on concurrent replacements.
+    """Return the unfinished replacements that this removal must wait for, because too many would be in progress at
+    once.
 
-    Empty if the removal stays within the limit.
+    Empty if the removal stays within that limit.
     """
     others = counted_against(poll, pool, removal)
     return others if len(others) + len(with_data(removal)) > most_open(poll) else []
@@ -52,10 +54,10 @@ def with_data(removal: Removal) -> list[Machine]:
 
 
 def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for each soak period that must end before this removal.
+    """Yield a wait for each soak period that must end before this machine removal.
 
-    These belong to the replacements that block the removal, and to the machine being removed if it is itself a degraded
-    replacement.
+    That is the soak of each earlier replacement that blocks the removal. If the machine to be removed is itself a new
+    machine that has a Ready Node but is not available, its own soak counts too.
     """
     for record in holding(poll, pool, removal):
         yield from soak_of(poll, record)
@@ -66,9 +68,10 @@ def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for the pending post-replacement hooks that must finish before this removal.
+    """Yield a wait for the `afterMachine` hooks that must finish before this machine may be removed.
 
-    These belong to the replacements that block the removal, or run against the machine being removed.
+    These are the hooks of the unfinished replacements that block the removal, and of the replacement that created this
+    machine.
     """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
@@ -91,7 +94,10 @@ def health_checks(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def check_waits(poll: Poll, pool: Pool, machines: Collection[Machine], *, broken: bool) -> Iterator[Wait]:
-    """Yield a wait for each unsatisfied health check of the pool, or of any pool with a replacement in progress."""
+    """Yield a reason to wait for each health check that does not yet allow these machines to be removed.
+
+    The pool's own checks apply, and so do those of any other pool in which a replacement is in progress.
+    """
     started = [each for each in open_replacements(poll) if each.departed_at]
     after, occasion = _last_disturbance(poll, pool, started), f"{pool} {few(m.name for m in machines)}"
     for check in checks_of(poll, [key_of(pool), *(each.pool for each in started)]):
@@ -107,7 +113,10 @@ def check_waits(poll: Poll, pool: Pool, machines: Collection[Machine], *, broken
 
 
 def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> datetime | None:
-    """Return when a machine last left, arrived, failed or recovered. Checks need `stableFor` to reflect that."""
+    """Return the last time that a machine was removed, joined, failed or recovered.
+
+    Health checks must pass for `stableFor` after that time, because they may be slow to notice the change.
+    """
     times = [each.available_at or each.gone_at or each.departed_at for each in started]
     times += [m.ready_since for m in poll.snapshot.machines if m.node and not _is_scale_up(poll, m)]
     times += [m.ready_since for m in poll.snapshot.machines_in(pool) if m.node]
@@ -115,9 +124,10 @@ def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> dat
 
 
 def _is_scale_up(poll: Poll, machine: Machine) -> bool:
-    """Return whether the machine is a recent addition to a pool that is not being rolled out.
+    """Return whether the machine was recently added to a pool that is not being rolled out.
 
-    Such machines of other pools do not restart `stableFor`, or an autoscaler could hold the rollout forever.
+    Such a machine in another pool does not restart a health check's `stableFor` period. Otherwise an autoscaler could
+    hold the rollout forever.
     """
     rolled = {(pin.scope, pin.name) for pin in poll.memory.pinned.values() if not pin.idle}
     during_the_run = machine.created_at >= poll.memory.started_at + poll.snapshot.server_ahead
@@ -127,7 +137,8 @@ def _is_scale_up(poll: Poll, machine: Machine) -> bool:
 def _cycle(poll: Poll, removal: Removal) -> Iterator[Wait]:
     """Yield a wait that reports a deadlock between the control plane and the workers.
 
-    The control plane waits for a check, the check for a worker, and the worker for the control plane.
+    The control-plane upgrade waits for a health check, which fails while a worker is missing. Cluster API creates that
+    worker only after the control-plane upgrade.
     """
     short = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
     if short:

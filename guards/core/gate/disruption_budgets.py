@@ -21,7 +21,11 @@ class Budget:
     selector: Selector | None
     """The label selector of the PodDisruptionBudget. None if it has no selector, and so matches no pods."""
     counts_pods: bool
-    """`minAvailable` is a number, so `expected` counts pod objects instead of their controllers' replicas."""
+    """Whether `minAvailable` is an absolute number.
+
+    Kubernetes then computes `status.expectedPods` from the existing pods, and not from their controllers' replica
+    counts.
+    """
     evicts_unhealthy: bool
     """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
     observed: bool
@@ -53,7 +57,7 @@ class Pod:
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """A budget that refuses the eviction of a pod however long a drain waits."""
+    """A PodDisruptionBudget that blocks a pod's eviction no matter how long the drain waits."""
 
     budget: str
     status: Status
@@ -99,9 +103,9 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
 
 
 def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
-    """Yield a precondition result for machines whose drain a PodDisruptionBudget would block.
+    """Yield precondition results for the machines whose drain a PodDisruptionBudget would block.
 
-    Each problem is reported for the first affected Ready machine, and for every affected one that is not Ready.
+    Each problem is reported for every blocked machine that is not Ready, but only for the first of the Ready ones.
     """
     for each in sorted(found, key=lambda each: (each.budget, each.cause)):
         stopped = [machine for machine in drained if machine.node in found[each]]
@@ -112,7 +116,10 @@ def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obsta
 
 
 def _needs_a_budget(pod: Pod) -> bool:
-    """Return whether Cluster API evicts the pod, and the Eviction API consults a budget for it."""
+    """Return whether a PodDisruptionBudget applies to this pod during a drain.
+
+    It does if Cluster API evicts the pod, and the Eviction API checks budgets for a pod in this state.
+    """
     behavior = pod.labels.get(DRAIN_LABEL, "").lower()
     skipped = pod.mirror or pod.controller == "DaemonSet" or behavior in ("skip", "wait-completed", "waitcompleted")
     return not (skipped or pod.terminating or pod.phase in ("Pending", *_FINISHED))

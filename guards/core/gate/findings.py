@@ -53,13 +53,16 @@ def replacements(poll: Poll) -> Iterator[Finding]:
 
 
 def summary(poll: Poll) -> str:
-    """Return a one-line summary of the gate's state for the first pools in the plan."""
+    """Return a one-line summary of the gate's state. It covers at most the next three pools to roll out."""
     first = [*map(_state, plan(poll)[:3]), *_further_waits(poll)] or [*replacements(poll)][:3]
     return "; ".join(map(str, first)) or "no removal is pending"
 
 
 def _further_waits(poll: Poll) -> list[Finding]:
-    """Return status findings for the pending soaks, approvals and other waits after each pool's first one."""
+    """Return status findings for pending waits, such as soaks and approvals.
+
+    The first wait before each pool's next removal is left out.
+    """
     closing = (each for each in poll.memory.waits if not each.before)
     later = (replace(each, command="") for turn in plan(poll) for each in turn.waits[1:])  # too early for a command
     return [each.finding for each in (*later, *closing)]
@@ -73,7 +76,10 @@ def _state(turn: Turn) -> Finding:
 
 
 def ways_out(poll: Poll) -> Iterator[Finding]:
-    """Yield override commands for replacing unavailable machines when too many are down for a run to grant permits."""
+    """Yield the override commands with which an operator can replace an unavailable machine without a run.
+
+    They are shown when the budget is exceeded, because a run then grants no permits.
+    """
     for turn in plan(poll):
         down = (m for removal in turn.removals if removal.is_repair for m in removal.machines)
         if (machine := next(down, None)) and not (turn.hold and turn.hold.rule in ("quorum", "override", "unknown")):

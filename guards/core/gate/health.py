@@ -21,7 +21,10 @@ STABLE_AFTER = timedelta(seconds=5)
 DOWN_AFTER = timedelta(seconds=30)
 """The time for which a machine must be unavailable to count as down. Until then the gate only waits."""
 TOGETHER = timedelta(seconds=30)
-"""The largest age difference at which machines count as created together with their Cluster, not by a rollout."""
+"""Machines created within this time of each other are assumed to date from the Cluster's creation.
+
+A larger age difference indicates a rollout.
+"""
 
 
 def is_stable(machine: Machine, poll: Poll) -> bool:
@@ -32,7 +35,9 @@ def is_stable(machine: Machine, poll: Poll) -> bool:
 
 
 def is_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has been unavailable for a while, and no in-place update explains that."""
+    """Return whether the machine has been unavailable for at least DOWN_AFTER, and not because of
+    an in-place update.
+    """
     if is_hidden(machine) or machine.updating:
         return False
     if (ended := updated_at(machine)) and age(ended, poll) < AFTER_UPDATE:

@@ -39,9 +39,9 @@ class Request:
     pool: Pool
     removal: Removal
     claimed: Mapping[str, int]
-    """The number of machines that each pool counts against the unavailability budget, by pool UID.
+    """Each pool's share of the unavailability budget, in machines, by pool UID.
 
-    A pool that is earlier in the rollout order reserves at least one.
+    A pool that goes earlier in the rollout reserves at least one machine.
     """
     allowed: tuple[tuple[Pool, Removal], ...] = ()
     """The removals already allowed at this poll, each with its pool."""
@@ -117,7 +117,10 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """Block a normally harmless removal if it reduces availability together with an earlier permit of its pool."""
+    """Withhold the permit if this removal, combined with an earlier permit of the pool, would reduce availability.
+
+    This applies only to removals that cost no availability by themselves, such as that of a broken machine.
+    """
     poll, pool, removal = request.poll, request.pool, request.removal
     if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
         yield Finding("budget", "an earlier permit of this pool may still be used")
@@ -158,9 +161,9 @@ def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
-    """Return whether the worker pool's template changed during this run and outdated some of its Ready machines.
+    """Return whether the worker pool got a new template during this run and has outdated Ready machines.
 
-    Only a new run may replace those.
+    Only a new run may replace those machines.
     """
     pinned = poll.memory.pinned
     if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
@@ -172,8 +175,8 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
 def _template_changed(request: Request) -> Iterator[Finding]:
     """Withhold permits from a worker pool whose template changed during this run.
 
-    The Git commit that changed it may also change the control plane in a later Argo CD sync wave. The topology
-    controller, by contrast, changes the control plane first.
+    The same Git commit may also change the control plane, which must go first but which Argo CD may apply in a later
+    sync wave. That risk does not arise with the topology controller, which changes the control plane first.
     """
     poll = request.poll
     if has_new_template(poll, request.pool):
@@ -223,9 +226,9 @@ def _budget(request: Request) -> Iterator[Finding]:
 
 
 def _repairs_first(request: Request) -> Iterator[Finding]:
-    """Block the removal while another pool is allowed to replace an unavailable machine.
+    """Block this removal while another pool is allowed to replace an unavailable machine.
 
-    Otherwise the unused permit for that repair would be revoked.
+    That repair goes first. If this removal went ahead, the repair's unused permit would be revoked.
     """
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
@@ -233,9 +236,9 @@ def _repairs_first(request: Request) -> Iterator[Finding]:
 
 
 def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
-    """Block a repair if removing another machine that may hold data was already allowed at this poll.
+    """Block the removal of a broken machine if this poll already allowed removing another machine that may hold data.
 
-    Only one broken machine may go ahead of the rollout order. From the next poll on, its replacement record blocks the
+    Only one broken machine at a time may be replaced out of order. In later polls, its replacement record blocks the
     others.
     """
     if earlier := [m for _, each in request.allowed for m in with_data(each)]:
@@ -243,9 +246,10 @@ def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Hold a degraded worker until the control plane is done or, under a shared budget, only until it is healthy.
+    """Withhold the permit for a degraded worker until the control plane has finished its rollout.
 
-    Under a shared budget the control plane cannot roll out before an unavailable worker is replaced.
+    If the control plane and the workers share a budget, wait only until the control plane is healthy. It cannot roll
+    out then until the unavailable worker is replaced.
     """
     poll = request.poll
     if poll.parameters.budget_scope is not BudgetScope.CLUSTER:
@@ -255,10 +259,10 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 
 
 def _open_replacement(request: Request) -> Iterator[Finding]:
-    """Block the removal if it would exceed the limit on concurrent unfinished replacements.
+    """Block the removal if too many machine replacements would then be unfinished at once.
 
-    A replacement whose new machine is already available is not reported here: its soak time and checks delay the
-    removal.
+    A replacement whose new machine is already available yields no finding here. It delays the removal through its soak
+    time and health checks instead.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))
@@ -292,9 +296,10 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _about_to_remove(request: Request) -> Iterator[Pool]:
-    """Yield the pools that an override lets roll without permits, and that could remove a machine at any moment.
+    """Yield the pools that could remove a machine at any moment, because a manual override lets them roll out without
+    permits.
 
-    A pool that is already replacing a machine is counted through its replacement record.
+    Skip a pool that is already replacing a machine: its replacement record already accounts for it.
     """
     poll = request.poll
     busy = {each.pool for each in open_replacements(poll) if each.available_at is None}

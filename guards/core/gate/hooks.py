@@ -36,7 +36,9 @@ def round_of(poll: Poll, machine: str) -> Round | None:
 
 
 def calling_rounds(poll: Poll) -> list[Round]:
-    """Return the unfinished rounds (the Workflow steps of one replacement) that are at a stage that runs hooks."""
+    """Return the unfinished machine replacements shown in the Workflow (rounds) that are currently at a stage that runs
+    hooks.
+    """
     return [each for each in poll.memory.rounds if each.stage.runs_hooks and not each.finished]
 
 
@@ -46,9 +48,9 @@ def is_in_hooks(poll: Poll) -> bool:
 
 
 def run_of(poll: Poll, machine: str, phase: Phase) -> HookRun | None:
-    """Return the finished execution of this phase's hooks for the machine's current replacement, or None.
+    """Return the finished execution of this phase's hooks for the machine, or None.
 
-    Executions from the machine's earlier rounds of Workflow steps are ignored.
+    Only the current attempt to replace the machine counts. Hooks that ran for an earlier attempt are ignored.
     """
     current = round_of(poll, machine)
     runs = poll.memory.workflow.display.hooks
@@ -83,7 +85,7 @@ def wait_for(hooks: Mapping[Phase, tuple[str, ...]]) -> Iterator[Wait]:
 
 
 def after_hooks(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield a wait while the record's `afterMachine` hooks have not succeeded."""
+    """Yield a reason to wait until the `afterMachine` hooks of this machine replacement have succeeded."""
     names = hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
     return wait_for({Phase.AFTER_MACHINE: names} if record.pending else {})
 
@@ -103,7 +105,10 @@ def is_due(poll: Poll, record: Replacement) -> bool:
 
 
 def departure_of(poll: Poll, name: str) -> Departure:
-    """Return a Machine's current details and `beforeMachine` results, as input for its `afterMachine` hooks."""
+    """Return the input for a Machine's `afterMachine` hooks.
+
+    The input has the Machine's current Node, addresses and version, and the results of its `beforeMachine` hooks.
+    """
     if (machine := _machine(poll, name)) is None:
         return Departure(machine=name)
     run = run_of(poll, name, Phase.BEFORE_MACHINE)
@@ -114,9 +119,9 @@ def departure_of(poll: Poll, name: str) -> Departure:
 
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
-    """Return the record with its pending `afterMachine` hooks updated.
+    """Return the replacement record with an updated list of the `afterMachine` hook calls that are still pending.
 
-    The hooks' input values are kept from the time of the permit until the hooks have succeeded for that Machine.
+    The record stores each call's input from when the permit is granted until the hooks have succeeded for that Machine.
     """
     if not hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
         return replace(record, permitted=None, pending=())
@@ -136,10 +141,11 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
 
 def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
-    """Return the name of the Machine whose removal has just started and requires `afterMachine` hooks, or "".
+    """Return the name of the Machine whose removal has just started, if it needs `afterMachine` hooks. Otherwise return
+    "".
 
-    A replacement Machine that was never Ready leaves nothing to clean up, so it adds no hooks. One that disappeared
-    between polls without a permit does, because it may have been Ready.
+    A replacement Machine that was never Ready needs none, because it leaves nothing to clean up. A Machine that
+    vanished between polls without a permit needs them, because it may have been Ready.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -152,8 +158,8 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
     """Return the `afterMachine` hook input for the Machine that is about to be removed, or None if there is none.
 
-    Stored hook results are kept, because a revoked permit can still be used after the Workflow steps for that machine
-    have ended.
+    If the Workflow has no `beforeMachine` results for that Machine, reuse the `stored` input. This is needed because a
+    controller can still use a revoked permit after the Workflow steps for that machine have ended.
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name

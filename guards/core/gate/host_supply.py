@@ -37,7 +37,10 @@ class _Demand:
     freed: tuple[Host, ...]
     faults: tuple[_Fault, ...]
     lost: frozenset[str]
-    """The names of the hosts that the rollout frees but cannot reuse, because of a problem that is not waived."""
+    """The names of the hosts that the rollout frees but cannot reuse because of a fault.
+
+    Faults that the user has waived do not count.
+    """
     surplus: int
     """The number of the pool's machines that have a host, minus its desired replicas.
 
@@ -138,9 +141,10 @@ def _supply(snapshot: Snapshot, inventory: Inventory, waivers: Collection[str]) 
 def _claims(
     snapshot: Snapshot, own: _Demand, demands: list[_Demand], inventory: Inventory
 ) -> tuple[list[Claim], list[Claim]]:
-    """Return the machines waiting for a bare-metal host, as two lists: in this Cluster, and in other Clusters.
+    """Return two lists of machines that are waiting for a bare-metal host: those in this Cluster, and those in other
+    Clusters.
 
-    The claims of the pool `own` have an empty name.
+    `own` is the pool being checked. Its entries have an empty name.
     """
     local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
     for each in demands:  # replicas count even before their Machines exist
@@ -155,9 +159,11 @@ def _claims(
 
 
 def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> list[Claim]:
-    """Assign each waiting machine a host, removing it from `hosts`, and return the claims that get none.
+    """Assign a host to each waiting machine (claim), and return the claims that get none. Assigned hosts are removed
+    from `hosts`.
 
-    Hosts in `wanted` are assigned first.
+    `wanted` are the hosts that the pool being checked could use. They are assigned first, which is the worst case for
+    that pool.
     """
     unserved = []
     for claim in sorted(claims, key=lambda each: len(each.hosts & hosts)):
@@ -171,7 +177,10 @@ def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> 
 def _unmet(
     own: _Demand, others: list[_Demand], claims: list[Claim], supply: set[str], waivers: Collection[str]
 ) -> list[_Fault]:
-    """Return the pool's host problems, unless enough spare hosts remain after all competing machines get theirs."""
+    """Return the reasons why the pool's new machines may get no bare-metal host.
+
+    Empty if enough spare hosts remain after every other machine that needs a host has taken one.
+    """
     left = set(supply)
     rivals = [claim for claim in _serve(claims, left, own.accepted) if claim.name]
     _serve((Claim("", each.accepted) for each in others for _ in range(each.spares_needed)), left, own.accepted)

@@ -17,7 +17,10 @@ _REFERENCE = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """Why an image has not been found. The cause never quotes a URL's user information or query."""
+    """The reason why a machine image was not found.
+
+    The `cause` text never includes a URL's credentials or query string.
+    """
 
     status: Status
     cause: str
@@ -30,7 +33,10 @@ class Image:
     label: str
     """The image's URL or reference for messages, without credentials or query string."""
     sources: tuple[str | Problem, ...]
-    """The URLs from which a machine tries to pull the image, in order; a Problem for each that cannot be checked."""
+    """The URLs from which a machine tries to pull the image, in order.
+
+    A URL that cannot be checked is replaced by a Problem that gives the reason.
+    """
     in_registry: bool = False
 
     @property

@@ -1,6 +1,7 @@
-"""Rollout order: this project orders the pools, and the controllers order the machines within a pool.
+"""The order of a rollout. The run chooses the order of the pools, and each pool's controller that of its machines.
 
-Sources: `selectMachineForScaleDown` in the Talos provider, and machineset_deletion_order.go in Cluster API.
+The machine order is predicted from `selectMachineForScaleDown` in the Talos provider, and machineset_deletion_order.go
+in Cluster API.
 """
 
 import math
@@ -15,7 +16,10 @@ MARKED, UPDATING, UNHEALTHY, HEALTHY = 80.0, 75.0, 50.0, 20.0
 SKIPPED = -1.0
 TEN_DAYS = 864_000
 MARGIN = 1e-9
-"""The tolerance within which two deletion priorities count as equal: the controller computes them at another time."""
+"""The largest difference at which two deletion priorities count as equal.
+
+Priorities depend on a machine's age, and the controller computes them at a slightly different time.
+"""
 
 
 def pools_in_order(poll: Poll) -> list[Pool]:
@@ -48,13 +52,19 @@ def by_priority(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> 
 
 
 def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine], uids: Collection[str]) -> int:
-    """Count the workers among `uids` that strictly outrank all other `machines` of their MachineSet."""
+    """Count the workers among `uids` that Cluster API is certain to delete first.
+
+    Their deletion priority is strictly higher than that of all other `machines` of their MachineSet.
+    """
     rest = max((_priority(snapshot, pool, m) for m in machines if m.uid not in uids), default=-math.inf)
     return sum(_priority(snapshot, pool, m) > rest + MARGIN for m in machines if m.uid in uids)
 
 
 def is_skipped(pool: Pool, machine: Machine) -> bool:
-    """Return whether a MachineSet that is being updated in place skips this worker and picks a healthy one."""
+    """Return whether Cluster API passes over this worker when it picks the next machine to update in place.
+
+    It skips a machine that is already updating or has no Node, and picks a healthy one.
+    """
     unmovable = bool(machine.updating) or not machine.node
     return unmovable and any(each.moves for each in pool.sets if each.uid == machine.machine_set)
 

@@ -22,15 +22,15 @@ from guards.core.wording import names
 from guards.parameters import Scope
 
 FINAL = frozenset({"hold", "new-run", "cycle", "no-window", "scale-down", *NEEDS_COMMIT})
-"""The IDs of the reasons for withholding a permit that waiting cannot resolve.
+"""The IDs of the rules that withhold a permit for a reason that waiting cannot resolve.
 
-They end the run, so that the next run gets the mutex.
+Such a rule ends the run, so that the next run gets the mutex.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """One pool's entry in the gate's plan: its pending removals, those allowed now, and what holds the rest."""
+    """The gate's plan for one pool: its pending removals, which are allowed now, and why the others must wait."""
 
     pool: Pool
     removals: tuple[Removal, ...]
@@ -46,7 +46,7 @@ class Turn:
 
 
 def plan(poll: Poll) -> tuple[Turn, ...]:
-    """Return the pools with pending removals in rollout order; none in watch mode."""
+    """Return the pools that still have machines to remove, in rollout order. Empty in watch mode."""
     return poll.once(_plan) if poll.parameters.enforce else ()
 
 
@@ -93,10 +93,10 @@ def _turn(
 
 
 def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
-    """Return the failed preconditions that may explain why a removal is blocked while nothing is being replaced.
+    """Return the failed preconditions that may be the real cause of a blocked removal.
 
-    A controller that lacks a template creates no MachineSet and updates no status, so the removal would stay blocked
-    forever.
+    This applies only while no machine is being replaced. For example, a controller whose template is missing creates no
+    MachineSet and updates no status, so the removal would stay blocked forever.
     """
     if hold.rule not in ("order", "unknown") or _is_replacing(poll):
         return []
@@ -115,9 +115,9 @@ def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
 
 
 def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
-    """Return the name of the up-to-date MachineSet of each MachineDeployment that has one of these permits.
+    """Map each MachineDeployment that has one of these permits to the name of its up-to-date MachineSet.
 
-    The admission policy keeps that MachineSet current while the permit is pending.
+    While the permit is pending, the admission policy prevents any other MachineSet from becoming the current one.
     """
     uids = {permit.uid for permit in permits}
     pools = (pool for pool in poll.snapshot.pools if any(each.uid in uids for each in pool.sets))
@@ -127,7 +127,8 @@ def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
 def has_repairs(poll: Poll) -> bool:
     """Return whether the run has work to do even if the unavailability budget is exhausted.
 
-    Such work is a removal that does not reduce availability, a due hook, or an outdated machine that is not Ready.
+    That is so if a removal would not reduce availability, an `afterMachine` hook is ready to run, or an outdated
+    machine is not Ready.
     """
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))
@@ -141,7 +142,10 @@ def has_work(poll: Poll) -> bool:
 
 
 def _has_due_hooks(poll: Poll) -> bool:
-    """Return whether any `afterMachine` hook is due. A successor's readiness gate may be waiting for it."""
+    """Return whether any `afterMachine` hook is due to run.
+
+    A new Machine may be unable to become Ready until then, if it has a readiness gate that depends on the hook.
+    """
     return any(is_due(poll, record) for record in open_replacements(poll))
 
 
@@ -158,9 +162,9 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
 
 
 def _repairs_of_another_run(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each pool outside the run's scope in which a new machine must be replaced again.
+    """Yield a finding for each pool outside the run's scope that needs a repair of a replacement machine.
 
-    That replacement cannot finish, because this run cannot grant the permit.
+    This run cannot grant permits for that pool, so a new run is needed to finish the replacement.
     """
     successors = {each.successor for each in open_replacements(poll)}
     for turn in plan(poll):

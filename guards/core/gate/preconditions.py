@@ -14,7 +14,10 @@ from guards.shared.preconditions import Probe, how_to_waive, is_waived, parse_pr
 from guards.shared.rules import PRECONDITIONS, RuleId
 
 NEEDS_COMMIT = frozenset({"minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config"})
-"""The precondition failures that only a new spec can fix. They end the run, which waits for all other failures."""
+"""The precondition failures that only a change to the spec can fix.
+
+These end the run. After any other failure, the run waits for a fix.
+"""
 RULES_OF: dict[Probe, tuple[RuleId, ...]] = {
     Probe.REFERENCES: ("missing-template", "missing-secret"),
     Probe.TALOSCTL: ("talos-config",),
@@ -78,7 +81,10 @@ def needing_a_commit(poll: Poll) -> Iterator[Finding]:
 
 
 def not_checked(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each waived or skipped precondition. These have not passed, but hold no permit."""
+    """Yield a finding for each precondition that was waived or skipped.
+
+    It has not passed, but does not block any permit.
+    """
     for each in outcomes(poll):
         if _waived(poll, each):
             yield Finding(each.rule, f"waived: {each.text}", each.pool)
@@ -95,9 +101,9 @@ def disabled_probes(poll: Poll) -> list[Probe]:
 def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
     """Yield each unmet precondition that blocks this removal, with its message.
 
-    A machine with a working Node is blocked by any of them. A broken machine is blocked only by those that would keep
-    its own replacement from starting. A machine that never served is not blocked by problems of its host, so that a
-    revert can recover.
+    Every unmet precondition blocks removing a machine whose Node works. For a broken machine, only those count that
+    would keep its own replacement from starting. For a machine that was never in service, problems of its host are
+    ignored, so that reverting a bad commit can recover.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(poll):
@@ -111,19 +117,22 @@ def _concerns(outcome: Outcome, pool: Pool, machines: Collection[str]) -> bool:
 
 
 def against_a_successor(poll: Poll, pool: Pool, machine: str) -> list[Finding]:
-    """Return the unmet preconditions that may keep the successor of this machine from starting."""
+    """Return the unmet preconditions that may keep this machine's replacement from starting."""
     return [finding(each) for each in unmet(poll) if _concerns(each, pool, [machine])]
 
 
 def precondition_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield the precondition failures that hold this removal until a new commit fixes them."""
+    """Yield the failed preconditions that block this machine removal and that only a new commit can fix."""
     for each, text in _holding(poll, pool, removal):
         if each.status is Status.FAILED and each.rule in NEEDS_COMMIT:
             yield Finding(each.rule, text)
 
 
 def precondition_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for each unmet precondition. A failed one is marked urgent, so that it pages immediately."""
+    """Yield a reason to wait for each unmet precondition.
+
+    If the precondition has failed, the operator is alerted at once.
+    """
     for each, text in _holding(poll, pool, removal):
         wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
         yield replace(wait, urgent=each.status is Status.FAILED)

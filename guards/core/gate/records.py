@@ -69,7 +69,7 @@ def closing_waits_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
 
 def soak_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield a wait for the remainder of the successor's soak time, if any."""
+    """Yield a reason to wait if the replacement's new machine is still in its soak time."""
     time, since = soak_time(poll, record.pool), record.available_at
     if since and not record.scale_down and (soaked := age(since, poll)) < time:
         seen = f"{record.successor} became available at {since:%H:%M:%S} UTC"
@@ -85,7 +85,10 @@ def soak_time(poll: Poll, key: str) -> timedelta:
 
 
 def has_overrun(poll: Poll, record: Replacement) -> bool:
-    """Return whether a replacement is overdue: it would be complete by now had its new machine stayed available."""
+    """Return whether a machine replacement is overdue.
+
+    It is overdue if it would have finished by now, had the new machine stayed available.
+    """
     successor = next((m for m in poll.snapshot.machines_of(record.scope) if m.name == record.successor), None)
     if successor is None or not record.was_ready or (pool := pool_of(poll, record)) is None:
         return False
@@ -94,7 +97,7 @@ def has_overrun(poll: Poll, record: Replacement) -> bool:
 
 
 def is_guarded(poll: Poll, key: str) -> bool:
-    """Return whether a soak time, a check or a hook for each machine applies to the pool with this key."""
+    """Return whether the pool with this key has a soak time, a health check or a per-machine hook."""
     return bool(soak_time(poll, key) or checks_of(poll, [key])) or has_machine_hooks(poll, key)
 
 
@@ -104,7 +107,7 @@ def pool_of(poll: Poll, record: Replacement) -> Pool | None:
 
 
 def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
-    """Return whether this worker replacement cannot finish until the control plane has its new version."""
+    """Return whether a removed worker cannot be replaced until the control plane has its new Kubernetes version."""
     if record.gone_at is None or record.scale_down or (pool := pool_of(poll, record)) is None:
         return False
     outdated = any(m.name == record.successor and m.outdated for m in poll.snapshot.machines_in(pool))
@@ -113,10 +116,10 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
 
 
 def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
-    """Return the unfinished replacements that may block the removal of these machines, all of one pool.
+    """Return the unfinished replacements that may block the removal of `machines`, which all belong to one pool.
 
-    Excluded are the replacements of these machines, and those in which one of them is the still unavailable new
-    machine.
+    A machine is not blocked by its own replacement. Nor is a new machine that is not yet available blocked by the
+    replacement that created it.
     """
     going = {machine.name for machine in machines}
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)

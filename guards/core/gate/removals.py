@@ -19,7 +19,11 @@ class Loss(IntEnum):
     """The impact of a removal on capacity and data, in ascending order."""
 
     NOTHING = 0
-    """The removal loses no data: an unfilled replica, a worker that never had a Node, or a successor never Ready."""
+    """The removal loses no data.
+
+    Either no machine exists, or it is a worker that never had a Node, or it is a replacement machine that was never
+    Ready.
+    """
     BROKEN = 1
     DEGRADED = 2
     SURPLUS = 3
@@ -29,16 +33,23 @@ class Loss(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Removal:
-    """One write by which a controller removes machines or replicas, with the permit that it needs."""
+    """One API write that a Cluster API controller would make to remove machines or replicas, and the permit that the
+    write needs.
+    """
 
     permit: Permit
     machines: tuple[Machine, ...]
-    """The machines expected to be removed. Empty if the scale-down only drops a replica that has no Machine."""
+    """The machines that the controller is expected to remove.
+
+    Empty if it only lowers a replica count and deletes no Machine.
+    """
     loss: Loss
 
     @property
     def free(self) -> bool:
-        """Return whether the removal leaves the pool's available replicas unchanged. It can still destroy data."""
+        """Return whether the removal costs no availability, because the machine is missing, already unavailable or
+        surplus. The removal can still destroy data.
+        """
         return self.loss is not Loss.HEALTHY
 
     @property
@@ -51,12 +62,18 @@ class Removal:
 
 
 def removals(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
-    """Return the pool's next removals, whether or not they are safe now. At most one of them reduces availability."""
+    """Return the machine removals that the pool's controller will try next, whether or not they are safe now.
+
+    At most one of these removals reduces the pool's availability.
+    """
     return tuple(_control_plane(poll, pool) if pool.scope is Scope.CONTROL_PLANE else _workers(poll, pool))
 
 
 def loss_of(poll: Poll, machine: Machine) -> Loss:
-    """Classify the impact of removing one machine. One that may only be rebooting is HEALTHY: it still holds data."""
+    """Classify what removing this machine would cost in capacity and data.
+
+    A machine that may only be rebooting is classed as HEALTHY, because it still holds its data.
+    """
     if not is_down(machine, poll):
         return Loss.HEALTHY
     if never_had_a_node(machine) or machine.name in never_ready(poll):

@@ -15,7 +15,7 @@ from guards.core.run_state import RunState
 from guards.parameters import required_of
 
 KEPT = 3
-"""The number of replacement times kept per pool."""
+"""How many of the most recent replacement durations are stored for each pool."""
 LONGEST = timedelta(hours=3)
 """The longest plausible duration of a machine's start or replacement. Longer ones include an outage or pause."""
 

@@ -13,11 +13,13 @@ LONGEST_BACK_OFF = timedelta(minutes=17)
 JITTER = 1.1
 """The factor by which controller-runtime may lengthen the sync period: up to a tenth."""
 RECONCILE = timedelta(seconds=24)
-"""The time allowed after a resync for the work queue and the reconcile."""
+"""The estimated time from a controller's periodic resync until it has reconciled the object, including the wait in its
+work queue.
+"""
 RESYNCING_PROVIDERS = ("kubeadm",)
 """The control-plane providers whose controller is assumed to resync at the configured `syncPeriod`.
 
-Cluster API's core controller always is.
+The same is always assumed for Cluster API's core controller, which manages the workers.
 """
 
 

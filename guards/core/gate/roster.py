@@ -57,7 +57,11 @@ def is_departing(machine: Machine) -> bool:
 
 
 def entry_of(machine: Machine) -> str:
-    """Return the machine's name for the stored machine list, with a suffix if it is being removed or was updated."""
+    """Return the machine's entry in the stored list of its pool's machines.
+
+    The entry is its name, plus `@departing` if it is being removed, or `@updating` or `@TIME` during or after an
+    in-place update.
+    """
     if is_departing(machine):
         return f"{machine.name}{DEPARTING}"
     if machine.updating:
@@ -71,17 +75,20 @@ def name_in(entry: str) -> str:
 
 
 def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
-    """Return the machines that began leaving, disappeared or were updated between two snapshots of a pool."""
+    """Return the names of the machines that began to be removed, disappeared or were updated in place.
+
+    `before` and `now` are a pool's recorded machines at two polls.
+    """
     left = (entry for entry in before - now if not entry.endswith(DEPARTING))
     leaving = (entry for entry in now - before if entry.endswith(DEPARTING))
     return sorted({*map(name_in, left), *map(name_in, leaving)})
 
 
 def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
-    """Infer the replacements that may be in progress in a pool for which no earlier machine list is stored.
+    """Infer which replacements may be in progress in a pool whose machines no earlier poll has recorded.
 
-    A new machine or a missing replica counts only if there are signs of a rollout. Otherwise the pool is new or scaling
-    up.
+    A new machine or a missing replica counts only if there is evidence of a rollout, such as outdated machines.
+    Otherwise the pool is new or scaling up.
     """
     now = poll.snapshot.server_time
 
@@ -110,7 +117,10 @@ def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
 
 
 def is_back(machine: Machine, poll: Poll) -> bool:
-    """Return whether a successor is available. For an unsupported control plane, only Ready can be checked."""
+    """Return whether a new machine that replaces an old one is available.
+
+    If the machine belongs to an unsupported kind of control plane, it only has to be Ready and not updating.
+    """
     return is_ready(machine) and not machine.updating if machine.foreign else is_stable(machine, poll)
 
 
@@ -122,9 +132,10 @@ def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
 
 
 def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
-    """Return when the oldest outdated machine of this or a later pool got its spec, or None if there is none.
+    """Return when the oldest outdated machine got its spec, or None if no machine is outdated.
 
-    Pools are created and rolled out in order, so the machines of earlier pools are no evidence of a rollout.
+    Only this pool and those after it in the rollout order are considered. Pools are created and rolled out in that
+    order, so the machines of earlier pools are no evidence of a rollout.
     """
     pools = pools_in_order(poll)
     later = pools[pools.index(pool) :] if pool else pools

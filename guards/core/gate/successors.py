@@ -14,7 +14,10 @@ from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""The time to wait for a control plane of an unsupported kind to start upgrading before reporting version skew."""
+"""How long to wait for the control plane to start its upgrade before the workers' version skew is reported.
+
+This applies only to a control plane of an unsupported kind.
+"""
 
 
 def no_successor(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -51,8 +54,9 @@ def not_created(poll: Poll, pool: Pool) -> Iterator[Finding]:
 
 
 def unfinished_control_plane(poll: Poll) -> Iterator[Finding]:
-    """Yield signs of an unfinished control-plane rollout from the Machines and the Cluster, even
-    for unsupported kinds.
+    """Yield the reasons why the control plane's rollout seems unfinished.
+
+    They come from the Machines and the Cluster, so this also works for control planes of an unsupported kind.
     """
     cluster, machines = poll.snapshot.cluster, poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     if len({m.version for m in machines}) > 1:

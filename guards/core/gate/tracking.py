@@ -30,9 +30,9 @@ def never_ready(poll: Poll) -> frozenset[str]:
 
 
 def with_watched_successors(poll: Poll) -> Poll:
-    """Return the poll with the run state noting when each replacement machine was last seen as never Ready.
+    """Return the poll with the current time recorded for each replacement machine that has not been Ready yet.
 
-    A Node with unknown status does not update that time.
+    If the status of the machine's Node is unknown, the earlier time is kept.
     """
     hidden = {m.name for m in others(poll.snapshot) if m.node and is_hidden(m)}
     earlier = {name: at for name, at in poll.memory.never_ready.items() if name in hidden}
@@ -80,7 +80,10 @@ def _of_pool(poll: Poll, group: Group, stored: Records) -> Iterator[Replacement]
 
 
 def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
-    """Return the replacement record for a machine being removed: `known` if stored with its permit, else a new one."""
+    """Return the replacement record for a machine that is being removed.
+
+    Reuse `known` if that record was stored when the machine got its permit. Otherwise create a new one.
+    """
     if known and not known.departed_at:
         return known
     cause = Cause.INFERRED if machine is None else Cause.PERMIT if has_permit(poll, machine) else Cause.UNPERMITTED
@@ -88,7 +91,9 @@ def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known:
 
 
 def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | None) -> Replacement:
-    """Reset a replacement record to its first stage, because its Machine is deleting, gone or updated in place."""
+    """Return the replacement record with its progress reset, because its Machine is deleting, gone or being updated in
+    place.
+    """
     at = machine and machine.deleting_since
     fresh = Replacement(
         name=record.name, pool=record.pool, cause=record.cause, opened_at=record.opened_at,
@@ -100,9 +105,10 @@ def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | Non
 
 
 def _with_successors(poll: Poll, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
-    """Yield the replacement records, matching each removed machine to a new Machine that is not in `known`.
+    """Yield the replacement records, each matched to the new Machine that takes the removed one's place.
 
-    The match is provisional until the new Machine has a host.
+    Machines named in `known` are not candidates. A match may still change until the new Machine has been assigned a
+    physical host.
     """
     now, staying, names = poll.snapshot.server_time, group.staying, {m.name for m in poll.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]
@@ -122,10 +128,10 @@ def _with_successors(poll: Poll, group: Group, records: list[Replacement], known
 
 
 def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
-    """Return the most likely successor among the new Machines, or None if there is none.
+    """Return the new Machine that most likely replaces the record's old machine, or None if there is none.
 
-    In order of preference: the previous choice if it was created after the departure, any Machine created after the
-    departure, one with a host, the newest.
+    Machines created after the old one's removal began come first, and among them the one matched before. Next comes a
+    Machine that has a host, then the newest.
     """
 
     def follows(machine: Machine) -> bool:
@@ -156,7 +162,10 @@ def _followed(poll: Poll, group: Group, record: Replacement, successor: Machine 
 
 
 def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) -> bool:
-    """Return whether the successor's Node is or may have been Ready, for example while no pod was polling."""
+    """Return whether the Node of the new Machine (`successor`) is Ready, or might have been Ready earlier.
+
+    It might have been Ready unnoticed, for example while no pod was polling.
+    """
     if is_ready(successor) or successor.node_ready is Ready.TRUE:
         return True
     if not successor.node or is_hidden(successor):

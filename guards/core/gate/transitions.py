@@ -26,7 +26,10 @@ def narrowed(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 
 
 def granted(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
-    """Return the new permit list, with the `wanted` permits granted, others revoked and obsolete ones dropped."""
+    """Return the RolloutPermit's new list of permits: grant those in `wanted`, and revoke all other unused ones.
+
+    Permits that no longer affect the budget or account for a removal are dropped from the list.
+    """
     snapshot = poll.snapshot
     assert snapshot.whole, "a permit needs fresh lists of every kind"
     new = [replace(p, granted_at=snapshot.server_time) for p in wanted if p not in outstanding(snapshot)]

@@ -18,16 +18,16 @@ from guards.shared.durations import format_duration
 PROMPT = timedelta(seconds=10)
 """The time within which a controller that is not backing off uses a permit."""
 PATIENCE = timedelta(minutes=2)
-"""The delay after which an unused permit is reported as unexplained.
+"""How long a permit may stay unused before the run reports that the cause is unknown.
 
-A provider may be waiting for a machine to boot.
+Until then, the provider may simply be waiting for a machine to boot.
 """
 
 
 def may_still_retry(poll: Poll) -> bool:
-    """Return whether a timeout must be postponed because a controller may still retry.
+    """Return whether a controller may still be in back-off, and will retry a machine removal that the gate rejected.
 
-    `syncPeriod` is ignored, because it may be wrong.
+    The run must not time out meanwhile. The configured `syncPeriod` is not used for this, because it may be wrong.
     """
     return _set_was_rejected(poll) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(poll))
 
@@ -35,7 +35,7 @@ def may_still_retry(poll: Poll) -> bool:
 def _set_was_rejected(poll: Poll) -> bool:
     """Return whether the admission policy may recently have rejected the creation of a new MachineSet.
 
-    It does so until the permit for the previous spec is revoked.
+    The policy rejects a new MachineSet as long as a permit for the pool's previous spec has not been revoked.
     """
     recent = (p for p in gate_of(poll.snapshot).permits if p.revoked_at and age(p.revoked_at, poll) < LONGEST_BACK_OFF)
     pools = filter(None, (usable_by(permit, poll.snapshot) for permit in recent))
@@ -88,16 +88,17 @@ def _cause(poll: Poll, pool: Pool, permit: Permit, waited: timedelta) -> Iterato
 def _reported(pool: Pool, machine: Machine | None) -> str:
     """Return the error that the pool's controller reports. Empty if there is none.
 
-    A provider that tracks each etcd member ignores the health of the member being removed.
+    Health problems are left out if `machine` is not Ready and the provider tracks each etcd member, because such a
+    provider ignores the health of the member that it removes.
     """
     excused = machine is not None and pool.expendable is not None and not is_ready(machine)
     return pool.blocked or ("" if excused else "; ".join(pool.held_up))
 
 
 def _was_rejected(pool: Pool) -> bool:
-    """Return whether the controller has probably attempted the removal and been rejected.
+    """Return whether the gate has probably rejected an attempt by the pool's controller to remove a machine.
 
-    No object records a rejection, but a controller attempts the removal once it has acted on the new spec.
+    No object records such a rejection. But a controller makes the attempt once it has acted on the new spec.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return backs_off(pool) and not pool.unknown
@@ -105,9 +106,10 @@ def _was_rejected(pool: Pool) -> bool:
 
 
 def _other_domain(poll: Poll, pool: Pool, machine: Machine | None) -> str:
-    """Return a hint to annotate the Machine, in case the provider chose another failure domain to remove from.
+    """Return a hint to annotate the permitted Machine for deletion, or "" if that would not help.
 
-    The provider may break a tie between failure domains differently than predicted. Empty if that cannot apply.
+    If failure domains are tied, the provider may choose a Machine in another domain than predicted. The annotation
+    makes it choose the permitted one.
     """
     by_domain = backs_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
     if machine is None or machine.goes_first or not by_domain or is_open(poll.snapshot, pool):

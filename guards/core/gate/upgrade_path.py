@@ -21,9 +21,9 @@ def _label(number: int) -> str:
 
 
 def unsupported_step(running: Collection[str], wanted: str) -> tuple[RuleId, str] | None:
-    """Return why API servers at these versions cannot change to `wanted`, or None if they can.
+    """Return why a control plane at the `running` versions cannot change to `wanted`, or None if it can.
 
-    The oldest minor version that is still running is always allowed.
+    Going back to the oldest minor version that is still running is always allowed.
     """
     known = {version: number for version in running if (number := minor(version)) is not None}
     target = minor(wanted)

@@ -40,12 +40,14 @@ def awaits_version(snapshot: Snapshot, workers: Pool) -> bool:
 
 
 def never_created(workers: Pool, control_plane: Pool) -> str | None:
-    """Return why Cluster API will never create this pool's machines with this control plane, or None if it can."""
+    """Return the version skew with the control plane that stops Cluster API from ever creating
+    these workers, or None.
+    """
     return skew(workers, control_plane.version, str(control_plane))
 
 
 def skew(workers: Pool, version: str, control_plane: str) -> str | None:
-    """Return how the MachineDeployment violates the version skew policy beside a control plane of this version."""
+    """Return why the workers' version violates the version skew policy if the control plane runs `version`, or None."""
     wanted, served = numbers(workers.version)[:2], numbers(version)[:2]
     if not wanted or not served:
         return None

@@ -1,4 +1,7 @@
-"""Deliberate waits: holds requested by an operator or the config file. To add one, list its function below."""
+"""The intentional delays before a machine's removal, such as soak time, approval or a maintenance window.
+
+An operator or the config file requests them. To add one, write a function and add it to one of the tuples below.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -33,7 +36,10 @@ ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
 FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)
-"""The wait functions, in the order in which they are awaited. Approval is requested only after earlier waits end."""
+"""The functions that yield the last waits before a removal.
+
+ALWAYS, FOR_DATA, SCHEDULED and LAST are awaited in that order. Approval is requested only after the earlier waits end.
+"""
 
 
 def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
@@ -48,7 +54,10 @@ def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
 
 
 def waits_to_close(poll: Poll, record: Replacement) -> list[Wait]:
-    """Return the hook, soak and health check waits that remain for a replacement after which no removal follows."""
+    """Return the hooks, soak time and health checks that a replacement must still wait for to be complete.
+
+    This is used when no further machine is to be removed after it.
+    """
     subject = str(pool_of(poll, record) or record.pool)
     if poll.memory.observes:
         return [each for each in poll.memory.waits if each.pool == subject and not each.before]

@@ -22,15 +22,19 @@ RESUMING = timedelta(minutes=2)
 
 
 def needed(poll: Poll, pool: Pool) -> timedelta:
-    """Return the maintenance window time that one replacement needs, including the grace period of a revoked permit.
+    """Return how much of a maintenance window must remain for one machine replacement in this pool.
 
-    The pool's permit is revoked this long before the window ends.
+    This is the estimated duration plus GRACE, the time for which a revoked permit may still be used. The pool's permit
+    is revoked once less than this remains.
     """
     return estimate(poll, pool).time + GRACE
 
 
 def _checking(poll: Poll, pool: Pool) -> timedelta:
-    """Return how much of a window the health checks use up: `stableFor` starts again after a suspension."""
+    """Return the time at the start of a maintenance window that is spent waiting for the health checks.
+
+    A run that was suspended until the window opens must wait for `stableFor` again.
+    """
     stable_for = longest_stable_for(poll, pool)
     return stable_for and stable_for + RESUMING
 
@@ -90,7 +94,10 @@ def no_window(poll: Poll, pool: Pool) -> Iterator[Finding]:
 
 
 def too_short_for_back_off(poll: Poll, pool: Pool) -> Iterator[Finding]:
-    """Yield a warning if every window may pass before the controller uses its permit."""
+    """Warn if the maintenance windows are too short for the controller's retry back-off plus one replacement.
+
+    Every window could then pass without a machine being replaced.
+    """
     delay = back_off(poll, pool)
     if _next_usable(poll, pool) and _longest(poll) < _checking(poll, pool) + needed(poll, pool) + delay:
         text = (

@@ -26,7 +26,10 @@ BOOT_TOLERANCE = timedelta(seconds=30)
 still be its effect.
 """
 UNASKED = timedelta(minutes=5)
-"""The longest gap between two rounds of Talos queries across which a machine counts as continuously unreachable."""
+"""The longest allowed gap between two Talos queries of the machines.
+
+After a longer gap, the time for which a machine has been unreachable starts again from zero.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +49,7 @@ class Advice:
     order: Order | None = None
     findings: tuple[Finding, ...] = ()
     exhausted: bool = False
-    """Whether no remaining action of this run can help, so that the run ends with the findings."""
+    """Whether the run has no reboot or delete left that could help. The run then ends and reports `findings`."""
 
 
 NOTHING = Advice()
@@ -72,7 +75,10 @@ def targets(poll: Poll, scope: Scope) -> tuple[Target, ...]:
 
 
 def note_answers(memory: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
-    """Return the run state updated from the Talos responses with when each `watched` machine became unreachable."""
+    """Return the run state, updated with the time since which each `watched` machine has been unreachable.
+
+    `answers` holds the latest Talos responses.
+    """
     unbroken = memory.asked_at is not None and now - memory.asked_at <= UNASKED
     before = memory.silent_since if unbroken or memory.asked_at is None else {}
     silent = [m.uid for m in watched if _is_silent(m, answers)]
@@ -101,10 +107,11 @@ def _others_answer(machine: Machine, answers: Round) -> bool:
 
 
 def stuck_since(machine: Machine, poll: Poll, ledger: LeaseState) -> datetime:
-    """Return since when a down machine has been stuck: its latest progress, failure or remediation action.
+    """Return the time since which a down machine counts as stuck.
 
-    Cluster API's failure time counts too, because the machine may have been healthy between polls. A failure without a
-    timestamp counts as just now.
+    That is the latest of three times: when it reached a new lifecycle stage, when it went down, and when it was last
+    remediated. Cluster API's timestamp of the failure counts too, because the machine may have recovered and failed
+    again between two polls. If that timestamp is missing, the failure counts as just now.
     """
     acts = [act.at for act in ledger.acts if act.uid == machine.uid and not act.given_back]
     failed = poll.now - age(machine.ready_since or poll.snapshot.server_time, poll)
@@ -120,7 +127,9 @@ def candidate(poll: Poll, ledger: LeaseState, scope: Scope) -> Machine | None:
 
 
 def proof_of(act: RemediationRecord, poll: Poll, answers: Round) -> State:
-    """Return the updated state of a reboot or delete, depending on whether this poll shows its effect."""
+    """Check whether this poll shows that a reboot or delete took effect, and return the action's new state, such as
+    PROVEN.
+    """
     now = poll.now
     machine = next((m for m in poll.snapshot.machines if m.uid == act.uid), None)
     own = answers.machines.get(act.uid)
@@ -139,10 +148,11 @@ def proof_of(act: RemediationRecord, poll: Poll, answers: Round) -> State:
 
 
 def _has_booted_since(act: RemediationRecord, own: Answer, asked_at: datetime) -> bool:
-    """Return whether the machine has rebooted since the action, by both its boot time and its kernel uptime.
+    """Return whether the machine has rebooted since the remediation action. Its boot time and its uptime must both show
+    it.
 
-    Setting a clock shifts only the boot time. The uptime must also be lower than it was at the action, which holds
-    regardless of any clock change.
+    The boot time alone is not enough, because setting a clock shifts it. So the uptime must also be lower than it was
+    at the time of the action.
     """
     since, before = act.at - BOOT_TOLERANCE, datetime.fromtimestamp(act.boot_time, UTC)
     booted = datetime.fromtimestamp(own.boot_time, UTC)
@@ -152,7 +162,7 @@ def _has_booted_since(act: RemediationRecord, own: Answer, asked_at: datetime) -
 def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advice:
     """Decide whether to reboot or delete a stuck machine, given a poll and the machines' Talos API responses.
 
-    The run state must already reflect both.
+    The caller must first update the run state with this poll and these responses.
     """
     pending = open_act(ledger)
     if pending is not None:
@@ -178,9 +188,9 @@ def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advi
 
 
 def _goes_on(poll: Poll, scope: Scope) -> bool:
-    """Return whether the scope progressed within `stuckAfter`.
+    """Return whether the rollout of the control plane or workers (`scope`) made progress within the last `stuckAfter`.
 
-    With a budget of two, a rollout can continue alongside a machine that was down before it began.
+    If two machines may be unavailable, a rollout can make progress even though one has been down since before it began.
     """
     return poll.now - poll.memory.progress[scope].at < poll.parameters.stuck_after
 
@@ -209,9 +219,10 @@ def _last(machine: Machine, memory: RunState) -> str:
 
 
 def evidence(case: Case) -> str:
-    """Return the evidence for an action as one line.
+    """Return one line with the evidence that justifies a reboot or delete.
 
-    It has the time stuck, the machine's and its peers' responses, its UID and resourceVersion, and the poll time.
+    It gives how long the machine has been stuck, how it and its peers responded, its UID and resourceVersion, and the
+    time of the poll.
     """
     machine, own, memory, now = case.machine, case.own, case.poll.memory, case.poll.now
     since = format_duration(now - stuck_since(machine, case.poll, case.ledger))

@@ -32,17 +32,20 @@ def assert_before_act(order: Order, poll: Poll, answers: Round, ledger: LeaseSta
 
 
 def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: timedelta) -> bool:
-    """Return whether the snapshot or the Talos responses are too old to base a reboot or delete on (invariant S-1).
+    """Return whether the snapshot or the Talos responses are too old to justify a reboot or delete (invariant S-1).
 
-    The age is measured on the pod's clock and, if that advanced further, on the API server's, which reveals a host that
-    was frozen.
+    The age is measured on both the pod's clock and the API server's, and the larger one counts. The pod's clock alone
+    would miss time during which its host was frozen.
     """
     oldest = min(snapshot.taken_at, answers.begun_at)
     return max(now - oldest, now + server_ahead - oldest - snapshot.server_ahead) > EVIDENCE_AGE
 
 
 def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) -> Iterator[str]:
-    """Yield the violated invariants, computed only from raw facts and never from a rule's results."""
+    """Yield the safety invariants that this reboot or delete would violate.
+
+    They are computed from the raw observations, independently of the rules that chose the action.
+    """
     machine, action = order.machine, order.rung.action
     snapshot, parameters = poll.snapshot, poll.parameters
     beside = [scope for scope in Scope if parameters.covers(scope)]

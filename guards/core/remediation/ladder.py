@@ -25,7 +25,10 @@ class Rung:
 
 
 def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
-    """Return the next action for a stuck machine, or a Finding if none is left for the rest of this run."""
+    """Return the next remediation action (reboot or delete) for a stuck machine.
+
+    If this run has nothing left to try, return a Finding that explains why.
+    """
     deleted, rebooted = (act_on(ledger, machine.uid, action) for action in (Action.DELETE, Action.REBOOT))
     if deleted is not None:
         return Finding("R-ladder", f"{deleted}: it is not repeated; check: {_describe(machine, poll.snapshot)}")
@@ -37,7 +40,10 @@ def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Ru
 
 
 def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
-    """Return the first action, normally a reboot. Escalate to a delete if the Talos API has stayed unreachable."""
+    """Return the first remediation action for a stuck machine, normally a reboot.
+
+    Escalate to a delete if the machine's Talos API has stayed unreachable.
+    """
     refused = refusals(ledger, machine.uid)
     if len(refused) >= REFUSALS:
         reason_why = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
@@ -52,9 +58,9 @@ def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) ->
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has been unreachable at every Talos API query for `stuckAfter`.
+    """Return whether every Talos API query to the machine has found it unreachable, for at least `stuckAfter`.
 
-    A shorter period may be a restart, or may hide a state that forbids an action.
+    A machine that is unreachable for less time may just be restarting, or be in a state that forbids remediation.
     """
     since = poll.memory.silent_since.get(machine.uid)
     return since is not None and poll.now - since >= poll.parameters.stuck_after
@@ -77,13 +83,19 @@ def _delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung |
 
 
 def _unknown(machine: Machine, snapshot: Snapshot) -> list[str]:
-    """Return why it is unknown whether the machine is up to date. Such a machine is treated as outdated."""
+    """Return the reasons why the run cannot tell whether the machine is up to date.
+
+    If there are any, it counts as outdated.
+    """
     pools = [pool for pool in snapshot.pools_of(machine.scope) if pool.name == machine.pool]
     return [why for pool in pools for why in pool.unknown] if pools else ["its pool is not known"]
 
 
 def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
-    """Return whether a control-plane machine is proven to have left etcd, which makes it useless at any version."""
+    """Return whether a control-plane machine is proven to have left etcd.
+
+    Remediation may then delete it even if it is outdated.
+    """
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
     others = [m for m in snapshot.machines_of(Scope.CONTROL_PLANE) if m.uid != machine.uid]
@@ -114,8 +126,9 @@ def is_itself(machine: Machine, answer: Answer, everybody: Iterable[Machine]) ->
 
 
 def is_maintenance(answer: Answer | Unanswered | None) -> bool:
-    """Return whether the host's certificate is not from the cluster's CA.
+    """Return whether the machine appears to be in Talos maintenance mode, because its certificate is not from the
+    cluster's CA.
 
-    The machine is then wiped and in maintenance mode, or the address belongs to an unrelated machine.
+    Either the machine was wiped, or its address now belongs to an unrelated machine.
     """
     return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNKNOWN_AUTHORITY

@@ -1,8 +1,7 @@
-"""Match etcd members to Machines: each member has exactly one Machine, and each Machine but the target has one member.
+"""Match etcd members to Machines, one to one. Only the machine to be remediated may have no member.
 
-A name alone proves nothing, because a member outlives its machine unless it is removed, and a reinstalled host reuses
-the old name. A machine's member is the one that it reports as its own, and both the member's name and its peer URL must
-match the machine.
+A name alone proves nothing: a member outlives its machine unless it is removed, and a reinstalled host reuses the old
+name. So each machine reports its own member, and that member's name and peer URL must both match the machine.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +23,7 @@ class Matches:
     voters: int
     """The number of voting members that etcd lists."""
     doubts: tuple[str, ...]
-    """The reasons why the matching is uncertain. Empty if it is certain."""
+    """The reasons why etcd members could not be matched to Machines with certainty. Empty if they could."""
 
 
 def match(
@@ -34,9 +33,9 @@ def match(
     own: Mapping[str, int],
     answers: Mapping[str, Answer | Unanswered],
 ) -> Matches:
-    """Match the etcd members to the target and the other machines. The target may have one member or none.
+    """Match each etcd member to its Machine: `target`, the machine to remediate, or one of the `others`.
 
-    `own` holds the member ID that each of the `others` reports as its own.
+    Only `target` may have no member. `own` holds the member ID that each of the `others` reports for itself.
     """
     machines = (target, *others)
     names = {m.uid: frozenset(_names(m, answers.get(m.uid))) for m in machines}

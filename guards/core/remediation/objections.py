@@ -1,7 +1,7 @@
-"""The R rules, which forbid a remediation action. An action is allowed only if no rule yields a finding.
+"""The rules that forbid rebooting or deleting a stuck machine. Their IDs start with `R-`.
 
-The rules are monotonic: removing evidence can only add findings (S-10). Anything that a poll cannot confirm counts as
-absent.
+An action is allowed only if no rule yields a finding. Missing evidence can only add findings, never remove one (safety
+rule S-10). Anything that a poll cannot confirm counts as absent.
 """
 
 from collections.abc import Callable, Iterator
@@ -28,13 +28,16 @@ from guards.shared.values import Deletion
 
 STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
-"""The minimum polls and time for which the API servers must have been reachable.
+"""How long the API servers must have been reachable before remediation is allowed.
 
-After an outage, all machines appear to be down.
+STEADY_LOOKS is the minimum number of polls in that time. Right after an outage, all machines appear to be down.
 """
 
 WORKING_STAGES = ("booting", "running")
-"""The Talos stages in which a machine may be remediated. Any other stage is work that must not be interrupted."""
+"""The Talos machine stages in which a reboot or delete is allowed.
+
+In any other stage, Talos is busy with an operation that must not be interrupted.
+"""
 
 
 @dataclass(frozen=True)  # no slots=True: it has a cached property
@@ -53,22 +56,27 @@ class Case:
 
     @property
     def deletion(self) -> Deletion | None:
-        """Return how the control-plane provider's pre-terminate hook would treat etcd if the machine were deleted.
+        """Return the machine's deletion state, which includes whether its etcd member would be removed safely.
 
-        None for a reboot, or if there is no such hook.
+        None if the proposed action is a reboot, or if the control-plane provider has no pre-terminate hook for etcd.
         """
         pools = self.poll.snapshot.pools if self.rung.action is Action.DELETE else ()
         return next((each for pool in pools for each in pool.deletions if each.machine == self.machine.name), None)
 
     @cached_property
     def others(self) -> tuple[Machine, ...]:
-        """Return all other machines in the scopes that must be healthy for this action, including deleting ones."""
+        """Return the other machines that must be healthy before the stuck one is rebooted or deleted.
+
+        Machines that are being deleted are included.
+        """
         machines = (m for scope in self._scopes for m in self.poll.snapshot.machines_of(scope))
         return tuple(m for m in machines if m.uid != self.machine.uid)
 
     @property
     def slots(self) -> int:
-        """Return the total desired replicas of the scopes that must be healthy for this action."""
+        """Return the total desired replicas of the pools that must be healthy before this machine is rebooted or
+        deleted.
+        """
         return sum(pool.replicas for scope in self._scopes for pool in self.poll.snapshot.pools_of(scope))
 
     @property
@@ -77,10 +85,10 @@ class Case:
 
 
 def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scopes whose other machines must all be healthy before a remediation action in `scope`.
+    """Return the scopes whose other machines must all be healthy before a machine in `scope` is remediated.
 
-    For a worker this includes the control plane, without which no successor is created. The reverse applies only under
-    a shared budget, because a worker may be missing as a result of the stalled control plane.
+    A worker needs a healthy control plane, or its replacement is not created. A control-plane machine needs healthy
+    workers only if both share one budget, because the stalled control plane may be the reason why a worker is missing.
     """
     return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)
 
@@ -178,7 +186,9 @@ def _sight(case: Case) -> Iterator[Finding]:
 
 
 def _answers(case: Case) -> Iterator[Finding]:
-    """Forbid remediation unless every other machine answers the Talos API as itself and is booting or running."""
+    """Forbid remediation unless each other machine's Talos API answers, with its own hostname, as
+    booting or running.
+    """
     for machine in case.others:
         answer = case.answers.machines.get(machine.uid)
         if not isinstance(answer, Answer):
@@ -264,9 +274,10 @@ def _etcd_hook(case: Case) -> Iterator[Finding]:
 
 
 def _data(case: Case) -> Iterator[Finding]:
-    """In enforce mode, forbid deleting a stuck machine if that endangers data or it would not be replaced.
+    """In enforce mode, forbid deleting a stuck machine if data could be lost or no replacement would be created.
 
-    The conditions are those for a permit to replace a broken machine. A new machine that was never Ready holds no data.
+    The gate checks the same before it permits replacing a broken machine. A new machine that was never Ready holds no
+    data.
     """
     poll, machine = case.poll, case.machine
     pool = next((each for each in poll.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)

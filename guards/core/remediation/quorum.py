@@ -58,7 +58,10 @@ def _matches(target: Machine, others: Sequence[Machine], etcd: Views, answers: A
 
 
 def _unfit(others: Sequence[Machine], etcd: Views) -> Iterator[Finding]:
-    """Yield a finding for each other machine that is not a healthy voter, and for differing member lists or leaders."""
+    """Yield a finding for each machine in `others` that is not a healthy etcd voter.
+
+    Also yield one if they disagree on the member list or the leader.
+    """
     for machine in others:
         yield from _unhealthy(machine, etcd.get(machine.uid))
     views = [view for m in others if isinstance(view := etcd.get(m.uid), EtcdView)]

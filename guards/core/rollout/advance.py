@@ -86,9 +86,9 @@ NOTES: tuple[Callable[[Poll], RunState], ...] = (
 
 
 def _with_workers_violation(poll: Poll) -> Poll:
-    """Record the workers' first budget violation during a run that supervises only the control plane.
+    """Record the first time that the workers exceed their unavailability budget during a control-plane-only run.
 
-    Only freshly listed objects count, because a cached MachineDeployment may not show a change of replicas yet.
+    Polls that used cached objects are skipped, because a cached MachineDeployment may have an outdated replica count.
     """
     if poll.memory.workers_violation or not poll.snapshot.whole:
         return poll

@@ -24,15 +24,18 @@ from guards.shared.stages import Stage
 from guards.shared.text import printable
 
 KEPT = 100
-"""The maximum number of rounds (per-machine groups of Workflow steps) kept in the Lease until Argo shows them.
+"""The maximum number of machine replacements that the Lease stores for display as Argo Workflow steps.
 
-The size of the Lease limits it.
+A limit is needed because the size of the Lease is limited.
 """
 SOON = timedelta(seconds=3)
 
 
 def with_rounds(poll: Poll, step: Scope) -> Poll:
-    """Advance the round (the Workflow steps shown for a replacement) of each machine, starting any that are needed."""
+    """Update each machine's round, and start the rounds that are missing.
+
+    A round is the group of Workflow steps that shows one machine's replacement.
+    """
     display = poll.memory.workflow.display
     if not display.active:
         return poll
@@ -50,7 +53,10 @@ def with_rounds(poll: Poll, step: Scope) -> Poll:
 
 
 def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
-    """Return whether a machine's pre-removal hooks are about to start on outdated precondition results."""
+    """Return whether the preconditions must be evaluated again now.
+
+    They must if a machine's `beforeMachine` hooks are about to start and the last results are out of date.
+    """
     if are_current(poll):
         return False
     before, after = (
@@ -61,7 +67,10 @@ def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
 
 
 def without_rounds(poll: Poll, why: str) -> Poll:
-    """End all unfinished rounds (per-machine groups of Workflow steps), because the supervising step is ending."""
+    """Return the poll with every machine's group of Workflow steps marked as ended.
+
+    Call this when the step that supervises the rollout is about to exit.
+    """
     if not poll.memory.workflow.display.active:
         return poll
     still_open = {"", *(record.name for record in open_replacements(poll))}
@@ -73,7 +82,10 @@ def without_rounds(poll: Poll, why: str) -> Poll:
 
 
 def next_poll(poll: Poll) -> timedelta:
-    """Return how soon to reread the Workflow. It must be polled, because no event signals the end of a hook."""
+    """Return how soon to reread the Workflow to see whether its running hooks have ended.
+
+    Polling is needed because no event signals the end of a hook.
+    """
     running = (each.since for each in calling_rounds(poll) if each.since)
     return min((max(age(since, poll) / 4, SOON) for since in running), default=timedelta.max)
 
@@ -81,8 +93,8 @@ def next_poll(poll: Poll) -> timedelta:
 def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
     """Yield the rounds (per-machine groups of Workflow steps) needed for the replacements in progress.
 
-    A supervising step that is about to end starts none and leaves the replacement to the next step, since the round
-    would only fail.
+    If the current `control-plane` or `workers` step is about to end, no new round is started, because it would only
+    fail. The next step handles that replacement.
     """
     ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
     for record in open_replacements(poll):
@@ -111,9 +123,10 @@ def _waits_for(poll: Poll, record: Replacement, machine: str) -> Stage:
 
 
 def _of_removals(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield the rounds (per-machine groups of Workflow steps) needed for the machines to be removed next.
+    """Yield a `Round` for each machine to be removed next: the Workflow steps that show its replacement and run its
+    hooks.
 
-    Only one machine runs its pre-removal hooks at a time, and only after all due `afterMachine` hooks have run.
+    The `beforeMachine` hooks run for only one machine at a time, and only after all due `afterMachine` hooks have run.
     """
     may_prepare = not any(is_due(poll, record) for record in open_replacements(poll))
     pending = ((turn, removal) for turn in plan(poll) for removal in turn.removals)
@@ -152,9 +165,9 @@ def _moved(poll: Poll, current: Round, wanted: Round | None) -> Round:
 
 
 def _record_of(poll: Poll, machine: str) -> str:
-    """Return the name of the replacement record that covers this machine's removal, or "" if there is none.
+    """Return the name of the replacement record in which this machine's removal is tracked, or "" if there is none.
 
-    Replacements that complete at this poll are included.
+    Replacements that complete at this poll are searched too.
     """
     for record in tracked(poll).replacements:
         if record.departed_at and machine in (record.name, record.departed, record.in_place and record.successor):
@@ -163,9 +176,10 @@ def _record_of(poll: Poll, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """End the rounds (per-machine groups of Workflow steps) that are queued before `first` and are in its way.
+    """End the rounds queued before `first` that would delay its hooks, or whose machine is no longer the next to be
+    replaced.
 
-    These would delay its hooks, or belong to a machine that is not next. The Workflow shows only one round at a time.
+    A round is the group of Workflow steps for one machine's replacement. The Workflow shows only one round at a time.
     """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds

@@ -38,10 +38,16 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 OFTEN = timedelta(minutes=1)
-"""The longest poll interval with remediation enabled, which needs a continuous history of the machines."""
+"""The longest interval between polls while remediation is enabled.
+
+Remediation decisions need a record of each machine's state that has no long gaps.
+"""
 
 SUSTAINED = (*SUSTAINED_VIOLATIONS, ROLLED)
-"""The conditions that must hold over several consecutive polls. Polls are more frequent while one is pending."""
+"""The conditions, such as "the rollout is complete", that count only after holding for several consecutive polls.
+
+The step polls more often while it is confirming one.
+"""
 
 
 def decide(poll: Poll, scope: Scope) -> Verdict:
@@ -120,12 +126,18 @@ def cannot_judge(poll: Poll) -> str | None:
 
 
 def _relist(why: str, findings: tuple[Finding, ...] = ()) -> Verdict:
-    """Return a verdict that relists all kinds immediately, so that a stalled watch cannot decide the result."""
+    """Return a verdict that asks for another poll at once, with fresh lists of all Kubernetes kinds.
+
+    A stalled watch may have left the cached objects out of date, and the step's result must not depend on them.
+    """
     return Verdict(None, why, findings, timedelta(0), relist=True)
 
 
 def _done(poll: Poll, scope: Scope, findings: tuple[Finding, ...]) -> Verdict:
-    """Return the final verdict for a finished scope, but only after relisting all kinds."""
+    """Return the step's final verdict once the control plane or the workers have finished rolling out.
+
+    If this poll used cached objects, ask for a fresh list of all objects first.
+    """
     snapshot = poll.snapshot
     if not snapshot.whole:
         return _relist(_stays(poll, scope), findings)

@@ -37,14 +37,17 @@ from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
 
 SETTLED = timedelta(seconds=30)
-"""The time for which a cluster must be unchanged to count as converged. Otherwise it is watched until it is stable."""
+"""How long a cluster must have been unchanged for preflight to conclude that there is nothing to do.
+
+After a more recent change, the run keeps polling the cluster until it is stable.
+"""
 
 
 def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str | None) -> Result:
     """Return the preflight result: start the rollout, refuse it, or end because there is nothing to do.
 
-    `newer_run` is the name of the Workflow for the live generation, if this run is for an older one. `holder` is the
-    message that another run must end first, or None if no run holds the Lease.
+    `newer_run` names the Workflow that supersedes this run, if the control plane has changed again. `holder` is the
+    refusal message to use if another run holds the Lease, else None.
     """
     poll = replace(poll, memory=with_history(poll.memory, ledger))
     cluster = poll.snapshot.cluster
@@ -67,17 +70,18 @@ def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str
 
 
 def _is_within_budget(poll: Poll) -> bool:
-    """Return whether no machine has failed and every budget is kept.
+    """Return whether no machine has failed and no unavailability budget is exceeded.
 
-    Only then does a superseded run leave the cluster to the newer run. Otherwise it checks the cluster itself.
+    If so, a run that a newer run has superseded can simply end. If not, it continues its preflight checks.
     """
     failed = any(_has_failed(machine, poll) for machine in poll.machines)
     return not failed and not any(violations(poll)) and all(map(_is_on_the_way, budgets(poll)))
 
 
 def _bootstrapping(poll: Poll, sentence: str) -> Result:
-    """Return the result for an uninitialized control plane: success, unless its first machines
-    failed to start in time.
+    """Return the preflight result for a cluster whose control plane is not initialized yet.
+
+    The run succeeds with nothing to do. It fails only if the first control-plane machines did not start in time.
     """
     stuck = [m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if down_by_itself(m, poll)]
     if not stuck:
@@ -96,9 +100,9 @@ def refusals(poll: Poll, ledger: LeaseState, holder: str | None) -> list[Finding
 
 
 def _dead_ends(poll: Poll) -> list[Finding]:
-    """Return the reason, if any, why the rollout cannot proceed however long the run waits.
+    """Return the reasons why the rollout is impossible, no matter how long the run waits. Empty if it is possible.
 
-    If fixing it needs a Git commit, return all failed preconditions, so that one commit can fix them.
+    If the fix needs a Git commit, all failed preconditions are returned, so that one commit can fix them together.
     """
     if (end := dead_end(poll)) is None:
         return []
@@ -107,9 +111,10 @@ def _dead_ends(poll: Poll) -> list[Finding]:
 
 
 def step_may_begin(poll: Poll, ledger: LeaseState) -> Result | None:
-    """Return the result that ends a step before it starts, or None if it may start.
+    """Return the result that ends a control-plane or workers step before it starts, or None if it may start.
 
-    The step repeats these preflight checks because it may be the entrypoint, or be restarted mid-rollout.
+    This repeats some preflight checks, because the step may be run without preflight, as the Workflow's entrypoint, or
+    be restarted mid-rollout.
     """
     if not poll.snapshot.cluster.control_plane_initialized:
         name = poll.snapshot.cluster.name
@@ -119,9 +124,10 @@ def step_may_begin(poll: Poll, ledger: LeaseState) -> Result | None:
 
 
 def refused_too_soon(poll: Poll, ledger: LeaseState) -> str | None:
-    """Return a transient reason for which a refused run may wait instead of failing, or None.
+    """Return why preflight should wait instead of refusing the run, such as a scale-up in progress. None if it should
+    refuse.
 
-    Waiting applies only if the state of the machines is the sole reason for the refusal.
+    It waits only if the refusal is due solely to a machine state that may be temporary.
     """
     at_rest = poll.snapshot.cluster.control_plane_initialized and _is_at_rest(poll)
     if any(provider_fits(poll)) or any(remediation_is_supported(poll)):
@@ -146,9 +152,10 @@ def refused_too_soon(poll: Poll, ledger: LeaseState) -> str | None:
 
 
 def _may_recover(counts: Counts, poll: Poll) -> bool:
-    """Return whether it is safe to wait out a budget violation, because the machines may just be rebooting.
+    """Return whether preflight can safely wait, instead of failing, when too many machines are down.
 
-    This also requires that no permit is outstanding and that etcd is within its budget.
+    It can if the machines may just be rebooting, no permit is outstanding, and etcd is within its unavailability
+    budget.
     """
     lasting = [m for m in counts.not_ready if m.deleting_since is not None or not may_come_back(m, poll)]
     members = [m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if counts_as_down(m, poll)]
@@ -157,7 +164,7 @@ def _may_recover(counts: Counts, poll: Poll) -> bool:
 
 
 def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether the machines over the budget are explained by replicas added since the last run."""
+    """Return whether the budget is exceeded only by machines that are starting after a scale-up since the last run."""
     pinned = ledger.progress.pinned if ledger.progress else {}
     asked = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
     starting = sum(may_be_starting(machine, poll) for machine in counts.not_ready if machine.deleting_since is None)
@@ -176,9 +183,9 @@ def _is_at_rest(poll: Poll) -> bool:
 
 
 def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
-    """Return the result for a cluster with nothing outdated: converged, scaling or unhealthy.
+    """Return the preflight result for a cluster with no outdated machines: converged, scaling or unhealthy.
 
-    None if there is something to roll out or to wait for.
+    Return None if there is still something to roll out or to wait for.
     """
     snapshot, scopes = poll.snapshot, poll.scopes_with_pools
     if not _is_at_rest(poll):
@@ -202,9 +209,10 @@ def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
 
 
 def _down_at_rest(poll: Poll, seen: str, ledger: LeaseState) -> Result | None:
-    """Return the result if machines are down or missing but nothing is outdated, or None to supervise them.
+    """Return the preflight result for a cluster that has machines down or missing, but none outdated.
 
-    Failed machines fail the run, because nothing replaces them. Cluster API handles the others.
+    Return None if the run should go on and supervise those machines while Cluster API handles them. A failed machine
+    fails the run, because nothing would replace it.
     """
     if any(_has_failed(machine, poll) for machine in poll.machines):
         return _end(Decision.UNHEALTHY, f"{seen}; {_repair(poll)}", Exit.REFUSED)
@@ -237,7 +245,7 @@ def _has_failed(machine: Machine, poll: Poll) -> bool:
 
 
 def _is_on_the_way(counts: Counts) -> bool:
-    """Return whether no more machines are deleting, missing or starting than the budget allows."""
+    """Return whether the number of deleting, missing or starting machines is within the unavailability budget."""
     return len(counts.deleting) <= counts.allowed and counts.unexplained_slots <= counts.allowed
 
 

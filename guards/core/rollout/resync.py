@@ -1,8 +1,9 @@
-"""Find control planes whose current generation never triggered a run, for the periodic `backstop` resync.
+"""Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
 
-A finished run is kept for RUN_KEPT, so a younger generation without a Workflow never had one: its event was lost. An
-older generation is left to an operator, because that cannot be determined for it, and a run now might pick up a commit
-that changed only workers.
+Finished Workflows are kept for RUN_KEPT. If a more recent change has no Workflow, its trigger event was lost.
+
+An older change is left to an operator, because its Workflow may have been deleted already. A run started now might also
+roll out a later commit that changed only workers.
 """
 
 from dataclasses import dataclass
@@ -28,7 +29,7 @@ class ControlPlaneGeneration:
     uid: str
     generation: int
     cluster: str
-    """The name of the control plane's Cluster. Empty if it names none."""
+    """The name of the Cluster that the control plane belongs to. Empty if no label or owner reference gives it."""
     deleting: bool
     changed_at: datetime | None
     """The time since which the spec has not changed. None if the API server does not record it."""
@@ -38,7 +39,7 @@ class ControlPlaneGeneration:
 
     @property
     def run(self) -> str:
-        """Return the name of the Workflow for the live generation."""
+        """Return the name of the Workflow that is triggered for the control plane's current `metadata.generation`."""
         return triggered_workflow(self.name, self.uid, self.generation)
 
     def __str__(self) -> str:
@@ -52,7 +53,10 @@ class StartDecision:
 
 
 def judge(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
-    """Decide whether to start a run for one control plane. The Sensor skips the same control planes."""
+    """Decide whether the periodic resync should start a run for this control plane.
+
+    A control plane that the Argo Events Sensor would ignore is ignored here too.
+    """
     if generation.deleting:
         return StartDecision(Need.NOTHING, "is being deleted")
     if not generation.cluster:

@@ -35,7 +35,10 @@ from guards.shared.naming import PATIENCE
 POLL = timedelta(seconds=45)
 """The time between polls without a watch event. `pollInterval` does not apply, because a wait can last for days."""
 TRIGGER_TIME = timedelta(seconds=30)
-"""The grace period after a spec change, for Argo Events to start a run and GitOps to apply the next sync wave."""
+"""How long a waiting run delays its reaction to a changed pool spec.
+
+This gives Argo Events time to start a new run, and GitOps time to apply the next sync wave.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,13 +52,15 @@ class Standby:
     spec_since: datetime
     """The time at which this pod first saw the pools' current specs."""
     newer_run: str = ""
-    """The unfinished Workflow that the trigger has started for the control plane's new generation."""
+    """The name of a newer, unfinished Workflow that was started automatically because the control
+    plane's spec changed.
+    """
 
 
 def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool) -> RunState:
-    """Record in the run state whether the Workflow is suspended in Argo while an approval is pending.
+    """Record in the run state whether a user has suspended the whole Workflow while an approval is pending.
 
-    Resuming the Workflow also completes its approval step, which must not count as an approval.
+    When that user resumes the Workflow, Argo also completes the approval step. That must not count as an approval.
     """
     if approval is None or not approval.pending:
         return memory
@@ -63,17 +68,21 @@ def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool
 
 
 def checked(approval: Approval | None, memory: RunState) -> Approval | None:
-    """Return the approval, marked as void if it was only a side effect of resuming a manually suspended Workflow."""
+    """Return the approval, marked as void if it was given by accident.
+
+    That happens when someone resumes a Workflow that was suspended by hand, because the resume also ends the wait for
+    approval.
+    """
     if approval and approval.resumed and approval.id == memory.suspended_approval:
         return replace(approval, void=True)
     return approval
 
 
 def while_waiting(poll: Poll, step: Scope) -> Poll:
-    """Update the run state for a poll of the `wait` step with what the run is waiting for, and since when.
+    """Record in the run state what the run is waiting for, and since when. Called at each poll of the `wait` step.
 
-    All time in this step counts as waiting time. If something other than an intentional delay blocks the run, the timer
-    for alerting an operator starts.
+    All time in this step counts as waiting time. If the run is blocked by something other than an intentional delay,
+    start the timer for alerting an operator.
     """
     before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
@@ -107,9 +116,9 @@ def _approval_has_ended(_look: Poll, standby: Standby) -> Iterator[str]:
 
 
 def _other_approval_is_needed(poll: Poll, standby: Standby) -> Iterator[str]:
-    """Yield a reason to continue if the pending approval is no longer needed, or a different one is.
+    """Yield a reason to leave the `wait` step if the requested approval is no longer needed, or another one is needed.
 
-    Yield nothing while a machine flaps: that changes which pool is next, and must not restart the step each time.
+    Yield nothing while a machine's health flaps. Each flap changes which pool is next, and would restart the step.
     """
     found, asked = only_waits(poll, standby.step), standby.approval.key if standby.approval else ""
     needed = next((each for each in found if each.rule == "approval"), None)
@@ -134,14 +143,17 @@ REASONS_TO_ROLL: tuple[Callable[[Poll, Standby], Iterator[str]], ...] = (
     _other_approval_is_needed,
     _nothing_is_left,
 )
-"""The functions that yield reasons to continue the rollout.
+"""The functions that yield reasons for the `wait` step to end, so that the rollout continues.
 
-While one applies, the step must not suspend for the same wait, or the run would loop.
+While such a reason applies, the rollout step must not suspend the run for the same wait again, or the run would loop.
 """
 
 
 def decide(poll: Poll, standby: Standby) -> tuple[Verdict, Decision | None]:
-    """Return the `wait` step's verdict for one poll. The step ends only after relisting all kinds."""
+    """Decide from one poll whether the `wait` step keeps waiting or ends.
+
+    The step ends only on a poll that listed all objects from the API server, without using the cache.
+    """
     findings, counts = (*violations(poll), *remarks(poll)), tuple(each.line() for each in budgets(poll))
     if (end := _end(poll, standby)) and poll.snapshot.whole:
         return replace(end[0], findings=findings, counts=counts), end[1]
@@ -176,7 +188,11 @@ def _end(poll: Poll, standby: Standby) -> tuple[Verdict, Decision | None] | None
 
 
 def _is_blocked(poll: Poll) -> bool:
-    """Return whether the preflight after the wait would fail the run for a possibly transient reason."""
+    """Return whether the run must keep waiting because of a problem that may be transient, such as a pause or an
+    outage.
+
+    If the wait ended now, the preflight check that follows it would fail the run.
+    """
     return (
         any(violations(poll)) or any(budget_left(poll)) or bool(poll.blocking_pauses) or is_unreachable(poll.snapshot)
     )
@@ -205,9 +221,11 @@ def _poll_within(poll: Poll, standby: Standby) -> timedelta:
 
 
 def alarms(poll: Poll) -> Iterator[Message]:
-    """Yield urgent notifications for unavailable machines, budget violations and long stalls in the `wait` step.
+    """Yield urgent notifications for problems seen while the run waits: unavailable machines, budget violations, long
+    stalls.
 
-    These would fail or time out a supervising step. Here they are only reported, because the gate blocks all removals.
+    During a rollout, these would fail the run or time it out. The `wait` step only reports them, because the gate
+    blocks all removals meanwhile.
     """
     check = commands.kubectl(poll, "get machines")
     down = [m for m in living(poll.snapshot.machines) if is_down(m, poll) and _should_serve(m, poll)]

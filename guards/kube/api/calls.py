@@ -64,9 +64,10 @@ class Calls:
         budget: Budget | None = None,
         passes: frozenset[int] = frozenset(),
     ) -> Response:
-        """Send an idempotent request, retrying until it returns 2xx or a status in `passes`, or time or tries run out.
+        """Send an idempotent request, and retry transient failures until the time or the attempts run out.
 
-        With a `body`, the request is a POST that stores nothing, such as an access review.
+        `passes` holds the HTTP error statuses that are returned instead of raised. With a `body`, the request is a POST
+        that stores nothing, such as an access review.
         """
         method, budget = "GET" if body is None else "POST", budget or self.budget()
         renewed = False
@@ -146,9 +147,9 @@ class Calls:
             self._away_until = max(self._away_until, self.clock.monotonic() + wish)
 
     def _timed(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
-        """Send one request and update the server clock from the response.
+        """Send one read request, and update the estimate of the server's time from the response's `Date` header.
 
-        Writes skip this: their outcome needs no clock.
+        Writes do not use this method, because handling their result does not need the server's time.
         """
         sent = self.clock.monotonic()
         answer = self._exchange(method, path, body, budget)

@@ -261,9 +261,9 @@ class Client:
             return ""  # this version was removed between two requests
 
     def _not_served(self, kind: Kind, what: str) -> NoReturn:
-        """Raise NotServed for a 404 that names no object.
+        """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
 
-        It means that the kind was removed or moved, never an empty result.
+        Such a 404 means that the kind was removed or moved. It never means that the list is empty.
         """
         self._served.pop(kind.group, None)
         raise NotServed(f"{what}: this kind is not served (HTTP 404): is its controller installed?")

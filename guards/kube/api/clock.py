@@ -19,10 +19,10 @@ def steady() -> float:
 
 
 class ServerClock:
-    """A UTC clock that is set by the API server's first response and then advances monotonically.
+    """A UTC clock that is set once, from the API server's first response, and then advances monotonically.
 
-    The server's own time is `now() + server_ahead()`. It can drift or be set, and several servers with different clocks
-    may share one address. Code that compares timestamps with it must handle jumps.
+    The API server's current time is `now() + server_ahead()`. That sum can jump, and code that compares timestamps with
+    it must cope. The server's clock may drift or be set, and servers with different clocks may share one address.
     """
 
     def __init__(self, monotonic: Callable[[], float] = steady, wall: Callable[[], float] = time.time) -> None:
@@ -42,10 +42,11 @@ class ServerClock:
             return self._ahead
 
     def observe(self, date: str | None, sent: float) -> None:
-        """Update the server's time from the `Date` header of a response that has just arrived.
+        """Update the estimate of the server's clock offset from the `Date` header of a response that has just arrived.
 
-        `sent` is `monotonic()` before the request. The server wrote the header after that, in whole seconds, and the
-        offset changes only if it lies outside the resulting interval. A missing or invalid header is ignored.
+        `sent` is the value of `monotonic()` before the request. The header has whole seconds and was written between
+        then and now, so it gives a range of possible offsets. The estimate changes only if it is outside that range. A
+        missing or invalid header is ignored.
         """
         server = http_date(date)
         if server is None:

@@ -134,7 +134,8 @@ def _load(source: str, context: str) -> "Configuration":
     def refresh(_: "Configuration") -> None:
         """Renew the token just before it expires.
 
-        The official hook would run the plugin for every request in a token's last five minutes.
+        The Kubernetes Python client's own refresh function would run the credential plugin for every request in a
+        token's last five minutes.
         """
         with lock:
             expiry = getattr(loader, "expiry", None)

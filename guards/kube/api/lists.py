@@ -17,7 +17,10 @@ MOST_PAGES = 400
 RESTARTS = 3
 """The maximum number of times that a paginated list is started if its continue token keeps expiring."""
 LONGEST_LAG = 300.0
-"""The seconds for which lists may return an old resourceVersion before an etcd restore is assumed instead of lag."""
+"""How long, in seconds, the API server may return outdated resourceVersions and still count as merely lagging.
+
+After that, etcd is assumed to have been restored from a backup.
+"""
 
 
 class Expired(Exception):
@@ -25,7 +28,10 @@ class Expired(Exception):
 
 
 class Pager:
-    """Chooses the `limit` of each page of one list. Kubernetes limits a page by count only, whatever its bytes."""
+    """Chooses how many objects to request in each page of a list, so that no response gets too large.
+
+    Kubernetes can limit a page only by its number of objects, not by its size in bytes.
+    """
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
@@ -59,8 +65,8 @@ class Pager:
 class Versions:
     """Tracks the highest resourceVersion of each collection, to detect responses with an older state.
 
-    A lagging API server catches up. One that stays behind was restored from a backup, which invalidates the run's
-    knowledge of its objects.
+    If the responses stay old, the API server is not just lagging: it was restored from a backup. What the run has
+    learned about its objects is then invalid.
     """
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
@@ -74,15 +80,18 @@ class Versions:
 
     @property
     def went_back(self) -> str:
-        """Return a description of the first resourceVersion regression seen, which is never cleared.
+        """Describe the first time that a list's resourceVersion went backwards. Empty if that has never happened.
 
-        Empty if there was none.
+        The description is kept even if later lists are current again.
         """
         with self._lock:
             return self._went_back
 
     def saw(self, uid: object, version: object, what: str) -> None:
-        """Record an object's resourceVersion, and note a regression. `what` describes the request."""
+        """Record an object's resourceVersion, and note if it is lower than one seen before.
+
+        `what` describes the request.
+        """
         if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
             return  # not a valid API object, which its parser will report
         with self._lock:
@@ -99,9 +108,10 @@ class Versions:
             return self._newest.get(collection)
 
     def accept(self, collection: str, version: int, what: str) -> None:
-        """Record a list's resourceVersion.
+        """Record a list's resourceVersion, and raise Unreachable if it is older than one seen before.
 
-        Raise Unreachable if it is stale, or WentBack once that has lasted LONGEST_LAG.
+        If the lists have been out of date for LONGEST_LAG, raise WentBack instead: etcd may have been restored from a
+        backup.
         """
         with self._lock:
             newest = self._newest[collection]

@@ -63,10 +63,10 @@ def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
 
 
 def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
-    """Return whether the caller may create Leases in the namespace but not access this Cluster's Lease.
+    """Return whether the caller's RBAC permissions show that this Cluster is missing from the config file.
 
-    The generated Role has that effect for a Cluster that is not in the config file. A Cluster in enforce mode is always
-    listed.
+    For such a Cluster, the generated Role allows creating Leases in the namespace, but not accessing the Cluster's own
+    Lease. A Cluster in enforce mode is always in the config file.
     """
     namespace, name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
     if parameters.enforce or any(cluster.allowed(v, LEASE.group, LEASE.plural, namespace, name) for v in LEASE_NAMED):

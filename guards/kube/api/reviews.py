@@ -12,9 +12,9 @@ GROUP = "authorization.k8s.io/v1"
 
 @dataclass(frozen=True, slots=True)
 class Reviews:
-    """Access reviews for the caller or for a ServiceAccount (`namespace:name`).
+    """A client that asks the API server whether the caller, or a ServiceAccount (`namespace:name`), has a permission.
 
-    Only operators may request the latter.
+    Only a human operator's credentials may ask about a ServiceAccount.
     """
 
     calls: Calls

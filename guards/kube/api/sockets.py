@@ -25,7 +25,10 @@ _KEEP_ALIVE = [
 """The socket options that enable TCP keep-alive. A watch is idle for minutes, so only probes detect a dead server."""
 
 Dial = Callable[[Callable[[], socket.socket]], socket.socket]
-"""The type of a function that is given a socket-opening function, calls it and returns the socket."""
+"""The type of a wrapper around connecting a socket, for example to enforce a deadline.
+
+It receives the connect function, calls it and returns the socket.
+"""
 
 
 def pools(

@@ -50,7 +50,7 @@ class Limits:
     page_bytes: int | None = None
     """The target size limit of a list page in bytes, or None. A larger page is requested again with fewer objects.
 
-    Only `body` limits a page of one object.
+    A page with a single object may exceed this, up to the hard limit in the field `body`.
     """
 
 
@@ -156,7 +156,11 @@ class Transport:
             raise TimeoutError from None
 
     def _opened(self, connection: socket.socket) -> None:
-        """Keep a duplicate handle of a new socket. TLS takes over the original, but a shutdown affects both."""
+        """Keep a duplicate of a new socket, so that the connection can be shut down at the deadline.
+
+        The original cannot be used for that, because TLS takes it over. Shutting down the duplicate ends the same
+        connection.
+        """
         if self._brake is not None:
             self._brake.close()
         self._brake = connection.dup()
@@ -169,9 +173,10 @@ class Transport:
         self._hang_up()
 
     def _let_go(self) -> None:
-        """Close the duplicate socket handle.
+        """Close the duplicate of the socket that is kept for aborting the request at its deadline.
 
-        While it is open, a server that keeps sending fills the buffer and never notices the disconnect.
+        The connection stays open as long as the duplicate does. A server that keeps sending would fill the buffer and
+        never notice that the client has gone.
         """
         brake, self._brake = self._brake, None
         if brake is not None:

@@ -28,7 +28,10 @@ SHORTEST_WATCH = 5.0
 This avoids a tight loop if the server disconnects at once.
 """
 HEAD = 4096
-"""The bytes kept of each line of a watch stream. A bookmark is shorter, so any longer line is an event."""
+"""The number of bytes kept from the start of each line of a watch stream.
+
+Only BOOKMARK events need to be parsed, and they are shorter. Any longer line reports a changed object.
+"""
 
 Open = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
 """A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""
@@ -49,7 +52,10 @@ class Alarm:
             self._rung.set()
 
     def wait(self, seconds: float) -> frozenset[Kind]:
-        """Wait at most `seconds` until a kind is marked, then a little longer for the rest of the burst."""
+        """Wait up to `seconds` for a watch event, and return the kinds that changed.
+
+        After the first event, wait a little longer to collect those that follow it closely.
+        """
         if self._rung.wait(seconds):
             self._sleep(min(COALESCE, seconds))
         with self._lock:
@@ -61,7 +67,9 @@ class Alarm:
 
 @dataclass(frozen=True, slots=True)
 class Collection:
-    """The watched objects of one kind, with the functions to start a watch and to get their latest list version."""
+    """One Kubernetes kind to watch, with two functions: one starts a watch, and the other returns the resourceVersion
+    of the latest list.
+    """
 
     kind: Kind
     begin: Open
@@ -70,9 +78,10 @@ class Collection:
 
 
 class Watcher:
-    """Watches one kind for the life of the process. It restarts after any failure, and treats a gap as a change.
+    """Watches one Kubernetes kind for the life of the process, and restarts the watch after any failure.
 
-    `turn` blocks until the next watch may start.
+    If events may have been missed, it reports the kind as changed. The `turn` callback blocks until the next watch may
+    start.
     """
 
     def __init__(

@@ -21,7 +21,10 @@ class History:
 
 
 def history(workflow: Object) -> History:
-    """Return the events of a finished Workflow and the gaps in them. Raise Malformed if it cannot be parsed."""
+    """Return the events of a finished Workflow, with notes on any that are missing.
+
+    Raise Malformed if it cannot be parsed.
+    """
     if not _ends(workflow):
         gaps = (f"{step}: {text}" for at, step, text in log_of(workflow) if at is None)
         return History(tuple(_from_timeline(workflow)[0]), tuple(gaps))
@@ -38,8 +41,9 @@ def history(workflow: Object) -> History:
 def replaced(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
-    The `end` events and the exit hook's output all report one increasing counter, and any of them may be lost. Older
-    versions of this tool undercounted, so for their runs the replacements in the `timeline` output are counted too.
+    The steps' `end` events and the exit hook's output each report the count so far. Any of them may be lost, so the
+    highest is used. Older versions of this tool reported too few, so for their runs the replacements in the `timeline`
+    output are also counted.
     """
     readings = [int(value) for node in nodes_of(workflow) if (value := output(node, "replaced")).isdecimal()]
     if ends := _ends(workflow):
@@ -56,7 +60,10 @@ def updated(workflow: Object) -> int:
 
 
 def _ends(workflow: Object) -> list[Ended]:
-    """Return the `end` events of all pods. Empty if the image or the WorkflowTemplate is from an earlier release."""
+    """Return the `end` event, with exit code and status message, that each pod of the Workflow recorded.
+
+    Empty if the image or the WorkflowTemplate is from an earlier release.
+    """
     return [end for _, pod in pods_of(workflow) if (end := end_of(pod))]
 
 

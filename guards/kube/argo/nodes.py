@@ -44,9 +44,11 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """Return the results of the Workflow's steps, oldest first, omitting executions that were later repeated.
+    """Return the results of the Workflow's steps, oldest first. A step that was repeated appears only with its last
+    result.
 
-    A preflight restarts the run. Inside the workers' scope, it restarts only that scope.
+    A repeated preflight discards the results of all earlier steps. If it ran as part of the workers' rollout, it
+    discards only the workers' results.
     """
     found: list[Step] = []
     for name, nodes in executions(workflow):
@@ -80,7 +82,10 @@ def position(node: Object) -> tuple[int, ...]:
 
 
 def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
-    """Return the step and the nodes of each execution, oldest first. A step is executed again after each wait."""
+    """Return a (step name, Argo nodes) pair for each time that a step ran, oldest first.
+
+    A step can appear several times, because it runs again after each suspension.
+    """
     found: dict[tuple[tuple[int, ...], int], list[Object]] = {}
     for node in nodes_of(workflow):
         name = text(node, "templateName")
@@ -91,7 +96,7 @@ def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
 
 
 def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
-    """Yield the step and the node of each attempt, oldest first. The exit hook is not among them."""
+    """Yield the step name and the Argo Pod node of each attempt, oldest first. The exit handler is left out."""
     for step, nodes in executions(workflow):
         yield from ((step, pod) for pod in oldest_first(nodes) if text(pod, "type") == "Pod")
 

@@ -1,4 +1,7 @@
-"""Correct a finished step's contribution to the Argo Workflow's progress, which is the sum over its pods."""
+"""Set a finished step's progress to 1/1 in Argo.
+
+Argo sums the progress of all pods, so the step's earlier estimate would distort the Workflow's total.
+"""
 
 from contextlib import suppress
 
@@ -12,9 +15,11 @@ TRIES = 3
 
 
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
-    """Set a finished step's progress to 1/1. Otherwise Argo would count all the pods that it still expected as done.
+    """Set a finished step's progress in Argo to 1/1.
 
-    Argo's sidecar reports the progress file only once a minute, and not at the end.
+    The step's last reported progress (N/M) may include pods that it still expected to run, and Argo would count all M
+    as done. Writing the progress file is not enough: Argo's sidecar reports it only once a minute, and not when the
+    step ends.
     """
     with suppress(KubeError):
         for _ in range(TRIES):

@@ -13,9 +13,9 @@ from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_
 from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
-"""The size in bytes at which a Workflow with compressed nodes is full.
+"""The size in bytes of `status.compressedNodes` at which a Workflow counts as too large for more per-machine steps.
 
-Argo fails at 1 MiB, and the last steps need room.
+Argo fails a Workflow at 1 MiB, and the run's final steps still need room.
 """
 PHASES = {phase.template: phase for phase in Phase}
 _BAD = ("Failed", "Error")
@@ -23,7 +23,10 @@ _IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
 
 
 def is_referenced(node: Object) -> bool:
-    """Return whether the node is inside a `templateRef` hook, whose template names may collide with this project's."""
+    """Return whether the Argo node is part of a hook that calls a user's template through `templateRef`.
+
+    The user's templates may have the same names as this project's.
+    """
     return bool(_IN_REFERENCE.search(text(node, "name")))
 
 
@@ -52,20 +55,26 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 
 def shown(nodes: Object) -> int:
-    """Return the sequence number of the latest machine replacement (round) that the Workflow has started, or 0."""
+    """Return the sequence number of the latest machine replacement for which the Workflow has started steps, or 0 if
+    none.
+    """
     chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
 
 
 def pools_shown(nodes: Object) -> list[str]:
-    """Return the keys of the pools for which the Workflow shows at least one machine replacement."""
+    """Return the pools that have at least one machine replacement among the Workflow's Argo nodes.
+
+    Each pool is given as `control-plane` or `workers/NAME`.
+    """
     return sorted({input_of(node, POOL) for node in _of_template(nodes, MACHINE)})
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
-    """Return the Argo node of the supervising step that runs alongside the per-machine steps with ID `sequence`.
+    """Return the Argo node of `step` (control-plane or workers) that runs in parallel with the per-machine steps whose
+    `id` input is `sequence`.
 
-    Empty until Argo has stored it.
+    Empty until Argo has stored that node.
     """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")
@@ -73,9 +82,10 @@ def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
 
 
 def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
-    """Yield the result of each hook phase that has finished in these Argo nodes.
+    """Yield the result of each finished group of hooks, such as one machine's `beforeMachine` hooks, in these Argo
+    nodes.
 
-    If `run` is given, skip those that were called for a Workflow of another name.
+    If the Workflow name `run` is given, skip hooks that ran for another Workflow.
     """
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
@@ -95,9 +105,10 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
 
 
 def _failure(nodes: Object, node_id: str, phase: Phase) -> str:
-    """Return a description of the phase's failed hook. Empty if all succeeded.
+    """Describe the hook that failed in this hook phase. Empty if all succeeded.
 
-    The `afterRollout` steps continue after a failure, so that phase's own node does not show it.
+    The `afterRollout` hooks continue after a failure, so the Argo node that contains them can succeed although a hook
+    failed.
     """
     node = nodes[node_id]
     if text(node, "phase") not in _BAD and phase is not Phase.AFTER_ROLLOUT:

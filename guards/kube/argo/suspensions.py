@@ -13,7 +13,9 @@ from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, SUSPEND, WA
 
 @dataclass(frozen=True, slots=True)
 class Suspension:
-    """An active Suspend node, or the `wait` step while it waits for a window or a check."""
+    """A pause in a run: an active Argo Suspend node, or a `wait` step that is waiting for a window
+    or a health check.
+    """
 
     step: str
     reason: str
@@ -28,12 +30,12 @@ class Suspension:
 
     @property
     def spec(self) -> str:
-        """Return the hash of the pool specs that an operator approves by resuming this suspension."""
+        """Return the hash of the pools' specs for which this suspension asks approval."""
         return self.key.partition(":")[0]
 
 
 def is_active(node: Object) -> bool:
-    """Return whether the node is a running approval or window Suspend node."""
+    """Return whether this Argo node is a running Suspend node that waits for an approval or a maintenance window."""
     return _is_wait(node) and text(node, "phase") == "Running"
 
 
@@ -55,9 +57,9 @@ def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
 
 
 def approved(workflow: Object, without: str = "") -> frozenset[str]:
-    """Return the IDs of the approval points that an operator has approved by resuming the Workflow.
+    """Return the IDs of the approvals that operators have given by resuming the Workflow.
 
-    `without` is the ID of an additional Argo approval node to ignore.
+    `without` is the ID of an Argo approval node that must not be counted.
     """
     void = _released(workflow).union(filter(None, [without]))
     asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
@@ -66,7 +68,10 @@ def approved(workflow: Object, without: str = "") -> frozenset[str]:
 
 
 def requested(workflow: Object) -> Approval | None:
-    """Return the approval request of the run's latest waiting period, or None if it has none. Raises Malformed."""
+    """Return the approval that the run asked for in its most recent `wait` step, or None if it asked for none.
+
+    Raises Malformed.
+    """
     nodes = nodes_of(workflow)
     inside = text(max(filter(_is_waiting, nodes), key=position, default={}), "name") + "["
     node = next((each for each in nodes if _is_approval(each) and text(each, "name").startswith(inside)), None)
@@ -92,9 +97,10 @@ def can_suspend(workflow: Object) -> bool:
 
 
 def _released(workflow: Object) -> set[str]:
-    """Return the IDs of the Argo approval nodes that the `wait` step has ended without an operator's approval.
+    """Return the IDs of the Argo approval nodes that were ended by the `wait` step, and so not approved by an operator.
 
-    The global output keeps the latest ID even if `argo retry` deletes the attempt that wrote it.
+    The Workflow's global output is read too: it keeps the latest ID even if `argo retry` deletes the attempt that wrote
+    it.
     """
     attempts = (node for node in nodes_of(workflow) if text(node, "templateName") == WAIT)
     return {output(each, RELEASED) for each in (*attempts, mapping(workflow, "status"))} - {""}

@@ -38,7 +38,9 @@ def _heading(what: str, node: Object) -> str:
 
 
 def said_by(node: Object) -> list[str]:
-    """Return one attempt's log lines, or a note that explains why they are missing."""
+    """Return the log lines that one pod of a step stored in its Argo node, or a note that explains why they are
+    missing.
+    """
     return output(node, OUTPUT).splitlines() or [NOTHING]
 
 

@@ -25,15 +25,16 @@ SETTLE = timedelta(seconds=30)
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""The pattern of Argo node names inside the exit handler or the per-machine steps.
+"""Matches the names of Argo nodes inside the exit handler or the per-machine steps.
 
-Failures there are not those of user-added steps. The supervising step evaluates failures of the per-machine steps.
+These nodes are skipped when looking for a failed step that the user added. The control-plane or workers step handles
+failures of the per-machine steps.
 """
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
 """The node types that can fail on their own. A group node only repeats the failure of a member."""
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
-"""The preflight decisions with which a run succeeds immediately. Any other decision, or none, does not qualify."""
+"""The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
 
 
 def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
@@ -71,7 +72,9 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _with_after_rollout(workflow: Object, result: Result) -> Result:
-    """Return the result extended with any failure of an `afterRollout` hook, or of the step that starts them."""
+    """Return the run's result, with a failure added if an `afterRollout` hook failed or the hooks
+    could not be started.
+    """
     nodes = nodes_by_id(workflow)
     failures = [each.failure for each in hook_runs(nodes) if each.phase is Phase.AFTER_ROLLOUT and each.failure]
     ended = ((template_of(node), text(node, "type"), text(node, "phase")) for node in nodes.values())
@@ -87,7 +90,10 @@ def _with_after_rollout(workflow: Object, result: Result) -> Result:
 
 
 def _added_step_failure(workflow: Object) -> Result | None:
-    """Return the failure of a step that the user has added to the template, unless the entrypoint tolerated it."""
+    """Return the failure of a custom step that the user has added to the WorkflowTemplate, or None.
+
+    The failure is ignored if the Workflow's entrypoint succeeded anyway.
+    """
     nodes, name = nodes_by_id(workflow), text(workflow, "metadata", "name")
     if any(text(node, "name") == name and text(node, "phase") == "Succeeded" for node in nodes.values()):
         return None
@@ -110,9 +116,9 @@ def _added_step_failure(workflow: Object) -> Result | None:
 
 
 def without_slot(workflow: Object) -> Result | None:
-    """Return the result of a run that ended while waiting for the `maxConcurrentClusters` semaphore, else None.
+    """Return the failure result of a run that ended while still queued for the `maxConcurrentClusters` semaphore.
 
-    Raises Malformed.
+    None for any other run. Raises Malformed.
     """
     failed = (node for node in queue_nodes(nodes_of(workflow)) if text(node, "phase") in FAILED)
     if (node := next((each for each in failed if not each.get("children")), None)) is None:
@@ -142,7 +148,8 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 def _of_finished(steps: list[Step]) -> Result | None:
     """Return the result of a run whose steps all succeeded, or None if more steps must follow.
 
-    A preflight can also follow the control plane. If it finds the workers converged, the rollout is complete.
+    The `preflight` step may run again after the `control-plane` step. If it then finds the workers up to date, the
+    rollout is complete.
     """
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:
@@ -161,7 +168,10 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
 
 
 def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
-    """Return why this pod may no longer act, such as a finished step or a stopped Workflow, or None if it may."""
+    """Return why this pod may no longer change anything, or None if it may.
+
+    Examples: its step has already finished, or its Workflow was stopped.
+    """
     where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return f"{where} was recreated with another UID"
@@ -177,7 +187,7 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
 
 
 def is_suspended(workflow: Object) -> bool:
-    """Return whether the Workflow has Argo's Suspend set, which does not affect running pods. Raises Malformed."""
+    """Return whether the Workflow's `spec.suspend` is true. That does not stop running pods. Raises Malformed."""
     return flag(workflow, "spec", "suspend")
 
 
@@ -187,10 +197,11 @@ def _failure(step: Step) -> Result:
 
 
 def of_message(message: str, node: Object | None = None) -> Result | None:
-    """Return a failed pod's result, or None unless `message` (`main: Error (exit code 3): …`) has a known exit code.
+    """Parse Argo's message for a failed pod, such as `main: Error (exit code 3): …`, into a Result.
 
-    The exit code always comes from Argo. The reason and the commands come from the node's `end` event, if it has the
-    same code.
+    Return None if the message has no known exit code. The exit code always comes from the message. The reason and the
+    suggested commands come from the `end` event in the outputs of the Argo node `node`, if that event has the same exit
+    code.
     """
     match = _CODE.search(message)
     if match is None or int(match[1]) not in set(Exit) or int(match[1]) == Exit.DONE:

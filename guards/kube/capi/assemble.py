@@ -42,7 +42,10 @@ class Rows:
     unknown: tuple[str, ...] = ()
     """The reasons why the templates of some control-plane machines cannot be determined."""
     events: Mapping[str, MachineEvent] | None = None
-    """The provider's explanatory event for each Machine, by name. None if events cannot be read."""
+    """The control-plane provider's Kubernetes Event about each Machine, by Machine name.
+
+    None if Events cannot be read.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,7 +227,7 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
 
 
 def _belongs(row: MachineRow, rows: Rows, owners: _Owners) -> tuple[str, str, tuple[str, ...]]:
-    """Return the machine's pool name, the reason why it is orphaned, and the reasons why it is outdated."""
+    """Return (pool name, why the machine is orphaned, why it is outdated). Parts that do not apply are empty."""
     if row.cluster != rows.cluster.name:
         return "", f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName", ()
     if rows.control_plane and _is_of(row, rows.control_plane):

@@ -82,7 +82,10 @@ def bootstrap_cause(item: Object, version: str) -> str:
 
 
 def infrastructure_broke(item: Object, version: str) -> bool:
-    """Return whether InfrastructureReady is False. Cluster API never resets the provisioned flag after a failure."""
+    """Return whether the Machine's InfrastructureReady condition is False.
+
+    The `infrastructureProvisioned` flag cannot show a later failure, because Cluster API never resets it.
+    """
     return _own(item, version, "InfrastructureReady").status is Ready.FALSE
 
 
@@ -139,13 +142,19 @@ def _without_scaling_summary(message: str) -> str:
 
 
 def _own(item: Object, version: str, *kinds: str) -> Condition:
-    """Read a Machine's condition from the v1beta2 list, or from the older list if there is no other."""
+    """Return the first of the condition types `kinds` that the Machine has.
+
+    Read the v1beta2 conditions, or the old-format ones if the Machine has no v1beta2 conditions.
+    """
     where = NEW[version] if items(item, *NEW[version]) else OLD[version]
     return next((found for kind in kinds if (found := condition(item, where, kind)).found), Condition())
 
 
 def _detail(item: Object, version: str, *kinds: str) -> tuple[str, str]:
-    """Return the reason and message of a condition that mirrors a provider's object, without placeholders."""
+    """Return the reason and message of a Machine condition that Cluster API copies from a provider's object.
+
+    Generic texts that give no cause, such as `NoReasonReported`, are replaced by "".
+    """
     found = _own(item, version, *kinds)
     if found.status is Ready.TRUE:
         return "", ""

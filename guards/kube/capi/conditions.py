@@ -29,7 +29,10 @@ MISSING = Condition()
 NEW = {"v1beta2": ("status", "conditions"), "v1beta1": ("status", "v1beta2", "conditions")}
 """The path of a Cluster API object's v1beta2-style conditions, by API version."""
 OLD = {"v1beta2": ("status", "deprecated", "v1beta1", "conditions"), "v1beta1": ("status", "conditions")}
-"""The path of the older v1beta1-style conditions, by API version. Their Ready ignores the Node and deletion."""
+"""The path of the older v1beta1-style conditions, by API version.
+
+The Ready condition in that list reflects neither the Node's health nor a deletion.
+"""
 
 
 def condition(item: Object, where: tuple[str, ...], kind: str) -> Condition:

@@ -10,9 +10,9 @@ PER_MACHINE = ("spec", "template", "spec")
 
 
 def drain_timeout(item: Object, version: str, spec: tuple[str, ...] = PER_MACHINE) -> timedelta | None:
-    """Return the drain timeout of the Machine spec at `spec`, by default a MachineDeployment's template.
+    """Return a Machine spec's node drain timeout, or None if it is absent or 0. Raises Malformed.
 
-    None if it is absent or 0. Raises Malformed.
+    `spec` is the path to the Machine spec within `item`. The default is the path in a MachineDeployment.
     """
     if version == "v1beta2":
         return seconds(item, *spec, "deletion", "nodeDrainTimeoutSeconds") or None

@@ -47,7 +47,7 @@ def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
 
 
 def _startup(item: Object, version: str) -> timedelta | None:
-    """Return the check's node startup timeout, or None if it is disabled with 0."""
+    """Return a MachineHealthCheck's node startup timeout, or None if it is disabled with 0."""
     if version == "v1beta2":
         given = seconds(item, "spec", "checks", "nodeStartupTimeoutSeconds")
         period = DEFAULT_STARTUP if given is None else given
@@ -67,14 +67,20 @@ def go_duration(item: Object, written: str, path: tuple[str, ...]) -> timedelta:
 
 
 def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
-    """Return whether the check's label selector matches a Machine with these labels. An unknown operator matches."""
+    """Return whether the MachineHealthCheck selects a Machine with these labels.
+
+    A selector expression with an unknown operator counts as matching.
+    """
     return check.selector.matches(labels)
 
 
 def health_checks(
     rows: Iterable[HealthCheckRow], cluster: str, machines: Iterable[tuple[str, Mapping[str, str]]]
 ) -> tuple[HealthCheck, ...]:
-    """Return this Cluster's checks, each with the Machines that it selects. `machines` holds (name, labels) pairs."""
+    """Return this Cluster's MachineHealthChecks, each with the Machines that it selects.
+
+    `machines` holds (name, labels) pairs.
+    """
     known = list(machines)
     return tuple(
         HealthCheck(

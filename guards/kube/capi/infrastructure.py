@@ -36,9 +36,9 @@ class Infrastructure:
         self._denied.clear()
 
     def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
-        """Return the templates of these infrastructure machines, and the reasons why some cannot be determined.
+        """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
-        A reference with an empty name only checks that its kind can be read.
+        For a reference with an empty name, only check that objects of its kind can be read.
         """
         found: Origins = {}
         reasons = []
@@ -95,7 +95,11 @@ class Infrastructure:
 
 
 def _by_kind(named: Iterable[Reference]) -> Mapping[tuple[str, str], tuple[Reference, dict[str, Reference]]]:
-    """Group references by (group, kind), each as one sample reference and the named references by name."""
+    """Group the references by (group, kind).
+
+    Each value is a pair: the first reference of that kind, and a mapping from name to reference for those that have a
+    name.
+    """
     found: dict[tuple[str, str], tuple[Reference, dict[str, Reference]]] = {}
     for one in named:
         _, needed = found.setdefault((one.group, one.kind), (one, {}))

@@ -55,7 +55,10 @@ class Listings:
         return self.once(kind, lambda: self._fresh(kind, read, self._labels if labels is None else labels))
 
     def complete(self, kind: Kind, read: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
-        """Return the parsed objects of a kind, relisting once if the cached list lacks one of the `needed` keys."""
+        """Return the parsed objects of a kind. If a required object is not in the cache, list them again once.
+
+        `needed` identifies the required objects, by the values that the function `key` returns for them.
+        """
         fresh = kind not in self._seen
         found = self.all(kind, read)
         if not fresh and not needed <= {key(row) for row in found}:

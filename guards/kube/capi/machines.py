@@ -46,9 +46,9 @@ UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
 
 FIRST_RECONCILE = timedelta(minutes=1)
-"""The time after a Machine's creation within which its conditions are assumed to be first set.
+"""The time that Cluster API is assumed to need to set a new Machine's conditions for the first time.
 
-A condition that changed later may have had another value before.
+A condition with a later transition time may have had a different value before.
 """
 
 LONGEST_DELETION = 600
@@ -78,9 +78,15 @@ class MachineRow(MachineFacts):
     owner: Owner
     """The kind and UID of the Machine's controller. Both are empty if it has none."""
     sight: Sight | None
-    """The health according to the Machine's v1beta2-style conditions. None if it has none."""
+    """The Machine's readiness, availability and connectivity, read from its v1beta2-style conditions.
+
+    None if the Machine has no such conditions.
+    """
     stand_in: Sight | None
-    """The fallback health from the older conditions, set only if the Machine was read at v1beta1 and has no others."""
+    """The Machine's health according to its legacy v1beta1 conditions.
+
+    Set only if the Machine was read at v1beta1 and has no v1beta2-style conditions.
+    """
     only_old_conditions: bool
     bootstrap: str
     """The name of the Machine's bootstrap configuration."""
@@ -91,7 +97,9 @@ class MachineRow(MachineFacts):
 
 
 def machine_row(item: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
-    """Parse a Machine. `required_conditions` is the run parameter of that name, with the entries for both scopes."""
+    """Parse a Machine. `required_conditions` is the whole run parameter of that name, with its entries for both
+    control-plane machines and workers.
+    """
     where = NEW[version]
     new, old = bool(items(item, *where)), bool(items(item, *OLD[version]))
     deleting_since, node = instant(item, "metadata", "deletionTimestamp"), text(item, "status", "nodeRef", "name")
@@ -176,10 +184,11 @@ def _sight(item: Object, where: tuple[str, ...]) -> Sight:
 
 
 def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """Return whether a control-plane Machine's readiness gates are all True, or Unknown only for lack of connectivity.
+    """Return whether each readiness gate of a control-plane Machine is either True, or Unknown for lack of
+    connectivity.
 
-    One failed etcd connection makes KubeadmControlPlane report a gate of every Machine as Unknown. Another controller
-    derives Ready from the gates, so Ready stays Unknown briefly after they recover.
+    After one failed connection to etcd, KubeadmControlPlane sets a readiness gate of every Machine to Unknown. A
+    different controller computes Ready from the gates, so Ready can still be Unknown just after they are True again.
     """
     gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
     unmet = (each for each in gates if each.status is not Ready.TRUE)
@@ -250,9 +259,10 @@ def _is_silent(node: Condition) -> bool:
 
 
 def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
-    """Yield the reasons not to remediate the Machine: marks by operators or MachineHealthChecks, or a Ready Node.
+    """Yield the reasons not to reboot or delete the Machine.
 
-    With a Ready Node, the cause may be a full disk or a readiness gate that waits for storage.
+    One is an annotation or condition that an operator or a MachineHealthCheck has set. Another is a Ready Node: the
+    Machine may then be unready because of a full disk, or a readiness gate that waits for storage.
     """
     where = NEW[version]
     for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):

@@ -40,12 +40,15 @@ from guards.shared.naming import CLUSTER_LABEL
 RELIST_ALL = timedelta(minutes=5)
 
 EVERY_POLL = (CLUSTER, *(each.kind for each in registry.ADAPTERS), MACHINE)
-"""The kinds that are reread at every poll. Watches use a label that a Cluster and its control plane may lack."""
+"""The kinds that are read again at every poll, even without a watch event.
+
+Watches select objects by the cluster-name label, so they may miss a Cluster or control plane that lacks it.
+"""
 
 
 @dataclass
 class Observer:
-    """Polls one Cluster for one run. Not thread-safe; raises guards.kube.errors."""
+    """A poller of one Cluster for one run. It is not thread-safe, and raises the exceptions in guards.kube.errors."""
 
     cluster: ManagementCluster
     clock: Clock
@@ -56,9 +59,9 @@ class Observer:
     _whole_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
     _moving: frozenset[Scope] = frozenset()
-    """The scopes in which a machine has been deleting or not Ready.
+    """The parts of the cluster (control plane, workers) in which a machine was seen deleting or not Ready.
 
-    Their pools are read regardless of the run's scope.
+    Their pools are read even if the run does not roll them out.
     """
     _workers: frozenset[str] = frozenset()
     """UIDs of the workers that were not being deleted at the last poll."""
@@ -108,10 +111,10 @@ class Observer:
         return self._listings.kinds
 
     def _rows(self) -> Rows:
-        """Read the Cluster API objects of the run's scope (control plane, workers or both).
+        """Read the Cluster API objects of the pools that the run covers: the control plane, the workers or both.
 
-        A scope that the run does not cover is read too once one of its machines is deleting or not Ready, because its
-        own run may be queued behind this one.
+        Also read the other pools once one of their machines is deleting or not Ready. The run that would supervise them
+        may be queued behind this one.
         """
         ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
         found = self._rows_of(ours)
@@ -173,8 +176,8 @@ class Observer:
     def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
         """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
 
-        The older version hides new fields, so only a changed generation or the newer provider's pre-terminate hook on a
-        Machine reveals that.
+        Reads at the old API version do not show the new fields. So there are only two clues: the control plane's
+        generation has changed, or a Machine has the newer provider's pre-terminate hook.
         """
         preferred, current = registry.of_kind(control_plane.kind)[0], self._adapter
         if current is None or current.provider == preferred.provider:
@@ -198,9 +201,9 @@ class Observer:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
     def _with_origins(self, seen: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
-        """Add the templates and configs that the control-plane machines were created from.
+        """Return `seen` with the templates and bootstrap configs from which the control-plane machines were created.
 
-        Deleting machines are skipped.
+        Machines that are being deleted are skipped.
         """
         if not adapter.compares_origins:
             return seen

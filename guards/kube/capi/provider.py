@@ -13,7 +13,11 @@ def is_configured(kind: str, parameters: Parameters) -> bool:
 
 
 def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return the snapshot, noting if the control plane is unsupported, mismatched, ungated or not remediable."""
+    """Return the snapshot with any limits of its control plane recorded.
+
+    The control plane may be of an unsupported kind, differ from `controlPlaneProvider`, not be covered by the gate, or
+    not support remediation.
+    """
     named = snapshot.cluster.control_plane_ref
     if named is None:
         return snapshot

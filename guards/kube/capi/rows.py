@@ -63,7 +63,10 @@ class PoolRow:
     template: Template = NO_TEMPLATE
     """MachineDeployment and MachineSet: the machine template."""
     move_sources: tuple[str, ...] = ()
-    """The MachineSets that are moving Machines for an in-place update, according to this MachineSet's annotations."""
+    """The names of the MachineSets that are handing Machines to another MachineSet for an in-place update.
+
+    They come from this MachineSet's annotations, and may include this MachineSet itself.
+    """
     ready: int | None = None
     """MachineSet: its number of Ready machines, as the admission policy reads it."""
     rollout_after: datetime | None = None
@@ -79,7 +82,7 @@ class PoolRow:
     topology_name: str = ""
     """MachineDeployment: its name in the Cluster's topology."""
     state: State = NO_STATE
-    """Control plane: the state that its adapter parsed."""
+    """For a control plane, the provider-specific state, as parsed by that provider's adapter."""
     api_version: str = ""
     """Control plane: the API version, which together with `kind` identifies the adapter."""
 

@@ -24,13 +24,17 @@ SHOWN = 8
 
 @dataclass(frozen=True, slots=True)
 class Fingerprints:
-    """The field hashes of a TalosConfigSpec. Equality matches Go's comparison, except for the fields in `empty`."""
+    """A hash of each field of a TalosConfigSpec, used to compare specs without keeping their secrets.
+
+    Equality matches the Talos provider's comparison, except that an empty field equals an absent one (see `empty`).
+    """
 
     values: Mapping[str, str]
-    """The hash of each field's value. A typed field that is absent, null or empty has none."""
+    """The hash of each field's value, by field name. Fields that are absent, null or empty are left out."""
     empty: frozenset[str] = field(default=frozenset(), compare=False)
-    """The fields that are present but empty, which Go distinguishes from absent: lists, and objects
-    behind a pointer.
+    """The names of the fields that are present but empty.
+
+    The provider's Go code treats an empty list, or a pointer to an empty object, as different from an absent one.
     """
 
 
@@ -101,9 +105,9 @@ def _shown(fingerprints: Fingerprints, name: str) -> str:
 
 
 def only_empty_in_one(have: Fingerprints, want: Fingerprints) -> set[str]:
-    """Return the Talos config fields that are empty in one of the two specs and absent in the other.
+    """Return the Talos config fields that are empty on one side (`have` or `want`) and absent on the other.
 
-    Only the provider treats them as different.
+    The Talos provider counts that as a difference, although the two fingerprints compare equal.
     """
     apart = have.empty ^ want.empty
     return {path for path in apart if _value(have, path) == _value(want, path)}
@@ -132,9 +136,9 @@ class Template:
     version: str
     bootstrap: Reference
     data_secret: str | None
-    """The `bootstrap.dataSecretName`, or None if absent.
+    """The `bootstrap.dataSecretName`, or None if it is absent.
 
-    An empty string differs from absent, as in Go's pointer field.
+    Cluster API treats an empty string as different from an absent field.
     """
     infrastructure: Reference
     failure_domain: str

@@ -15,7 +15,10 @@ from guards.kube.ports import Object
 _PREFIX = "topology.cluster.x-k8s.io/"
 _UPGRADE_STEP = "topology.internal.cluster.x-k8s.io/upgrade-step"
 _NOT_APPLIED = {"ReconcileFailed", "TopologyReconcileFailed", "ClusterClassNotReconciled"}
-"""Reasons of TopologyReconciled=False that no comparison of versions would reveal."""
+"""The reasons for TopologyReconciled=False which mean that the topology controller could not apply the spec.
+
+Unlike a pending upgrade, these cannot be detected by comparing versions.
+"""
 
 
 def read_topology(cluster: Object, version: str) -> Topology | None:
@@ -56,9 +59,10 @@ def topology_name(deployment: Object) -> str:
 
 
 def pending_for_control_plane(topology: Topology | None, version: str) -> str:
-    """Return a message if the topology controller has yet to upgrade the control plane. Otherwise empty.
+    """Return a message if the topology controller has yet to upgrade the control plane, otherwise an empty string.
 
-    Nothing is pending between two steps of a chained upgrade, because the workers may have to follow first.
+    A control plane at the current intermediate version of a chained upgrade is not reported, because the workers may
+    have to catch up first.
     """
     if topology is None or version in (topology.version, topology.step):
         return ""
@@ -66,9 +70,9 @@ def pending_for_control_plane(topology: Topology | None, version: str) -> str:
 
 
 def pending_for_workers(topology: Topology | None, name: str, version: str) -> str:
-    """Return a message if the topology controller has yet to upgrade this MachineDeployment.
+    """Return a message if the topology controller has yet to upgrade this MachineDeployment, otherwise an empty string.
 
-    Empty if not, or if deferred.
+    Also empty if a `defer-upgrade` or `hold-upgrade-sequence` annotation postpones the upgrade.
     """
     if topology is None or name not in topology.following or version == topology.version:
         return ""

@@ -16,7 +16,7 @@ _MOVES_TO = f"{IN_PLACE_PREFIX}move-machines-to-machineset"
 _RECEIVES_FROM = f"{IN_PLACE_PREFIX}receive-machines-from-machinesets"
 _FAILED = "InPlaceUpdateFailed"
 _NO_ANSWER = "In-place update in progress"
-"""The placeholder message of the Updating condition until the update extension has sent its own."""
+"""The default message of a Machine's Updating condition, shown until the update extension reports a message."""
 _SAME_RECONCILE = timedelta(seconds=1)
 
 
@@ -32,7 +32,7 @@ class Update:
 def read_update(item: Object, where: tuple[str, ...]) -> Update:
     """Return the in-place update state of a Machine whose v1beta2 conditions are at `where`.
 
-    The annotations are set before the condition changes.
+    The update annotations are read too, because they are set before the Updating condition turns True.
     """
     updating = condition(item, where, "Updating")
     if updating.status is Ready.TRUE:
@@ -66,15 +66,16 @@ def _progress(item: Object, updating: Condition) -> str:
 
 
 def old_kubelet(item: Object) -> str:
-    """Return the kubelet version of a Machine's Node if it is older than the Machine's own; otherwise empty."""
+    """Return the kubelet version of a Machine's Node if it is older than the Machine's `spec.version`, else ""."""
     running = text(item, "status", "nodeInfo", "kubeletVersion")
     return running if numbers(running)[:3] < numbers(text(item, "spec", "version"))[:3] else ""
 
 
 def sources(machine_set: Object) -> tuple[str, ...]:
-    """Return the MachineSets that are moving Machines for an in-place update, going by this one's annotations.
+    """Return the MachineSets that give up Machines for an in-place update, according to this set's annotations.
 
-    The gate rejects the old set's own annotation along with its replicas, but not that of the receiving set.
+    Both the move-to and the receive-from annotation are read. The gate rejects the write that annotates and scales down
+    the old set, but not the one that annotates the receiving set.
     """
     own = (machine_set["metadata"]["name"],) if annotation(machine_set, _MOVES_TO) else ()
     return (*own, *_listed(machine_set, _RECEIVES_FROM))

@@ -59,9 +59,9 @@ def annotations(ledger: LeaseState) -> dict[str, str | None]:
 
 
 def fits(ledger: LeaseState) -> bool:
-    """Return whether the complete state fits within LIMIT.
+    """Return whether the whole state fits within the size limit for the Lease's annotations.
 
-    If not, the progress is stored without per-machine details.
+    If it does not, the run's progress is stored without the details of each machine.
     """
     return _size(_annotations(ledger)) <= LIMIT
 
@@ -69,8 +69,8 @@ def fits(ledger: LeaseState) -> bool:
 def without_details(memory: RunState) -> RunState:
     """Return the run state without its per-machine details, so that it fits into the Lease.
 
-    A pod that restores it cannot remediate, or leave unreachable machines out of the budget based on their last known
-    state.
+    A pod that resumes from this reduced state cannot remediate. It also lacks each machine's last known state, so it
+    cannot exempt unreachable machines from the budget.
     """
     return replace(
         memory,
@@ -151,7 +151,10 @@ def _outcome(lease: Object) -> LastRun | None:
 
 
 def _once_each(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> None:
-    """Raise Malformed if the same action is stored twice for one Machine, which violates S-5."""
+    """Raise Malformed if the Lease records the same remediation action twice for one Machine.
+
+    Invariant S-5 forbids that.
+    """
     counted = [(act.uid, act.action) for act in acts if not act.given_back]
     for act in acts:
         if counted.count((act.uid, act.action)) > 1:
@@ -188,7 +191,10 @@ def _read(lease: Object, key: str, what: Any, text: str) -> Any:
 
 
 def _odd_instants(value: Any, raw: Any) -> Iterator[str]:
-    """Yield an error for each parsed timestamp in a format or range that no run writes. `raw` is the source JSON."""
+    """Yield an error for each timestamp read from the Lease that has an unexpected format or an implausible year.
+
+    `value` is the parsed state, and `raw` is the JSON that it came from.
+    """
     if isinstance(value, datetime):
         if value.tzinfo is None or "T" not in str(raw) or not 2000 <= value.year < 3000:
             yield f"{raw!r:.60} is not a timestamp like 2026-01-31T12:00:00Z"

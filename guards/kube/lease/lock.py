@@ -27,7 +27,7 @@ class Lost(Exception):
 
 
 class Unreadable(Exception):
-    """Raised when the Lease contains data that no run wrote, so that earlier reboots and deletes are unknown."""
+    """Raised when the state stored in the Lease is invalid, so that earlier reboots and deletes are unknown."""
 
     exit = Exit.REFUSED
 
@@ -36,7 +36,7 @@ class Unreadable(Exception):
 class Holder:
     """The Workflow that holds the Lease.
 
-    Its namespace, which contains the WorkflowTemplate, identifies the installation.
+    The Workflow's namespace tells installations of this tool apart, because each has its WorkflowTemplate there.
     """
 
     namespace: str
@@ -54,7 +54,11 @@ class Holder:
 
 
 class LeaseLock:
-    """This run's lock on the Cluster's Lease. Raises guards.kube.errors, or Lost, after which `lost` stays set."""
+    """This run's lock on the Cluster's Lease.
+
+    Methods raise the errors of guards.kube.errors if a request fails. They raise Lost if the run no longer holds the
+    Lease, and `lost` then stays set.
+    """
 
     def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
         self._cluster, self._clock = cluster, clock
@@ -86,9 +90,10 @@ class LeaseLock:
     def acquire(self, *, first_pod: bool) -> str | None:
         """Try to acquire the Lease. Return None on success, otherwise the reason for the failure.
 
-        `first_pod` means that no earlier pod of this run existed. A Lease that this run never held is waited for. One
-        that it held and that is now deleted or held by another run is lost: the actions in between are unknown, and an
-        empty Lease would reset the remediation budget.
+        `first_pod` means that this is the run's first pod. A run may wait for a Lease that it has never held.
+
+        If the run held the Lease before, and it has since been deleted or taken by another run, it is lost for good.
+        The run cannot know what was done in between, and a new, empty Lease would reset the remediation budget.
         """
         if self.held or self.lost:
             return self.lost
@@ -126,10 +131,10 @@ class LeaseLock:
         return self.lost
 
     def write(self, ledger: LeaseState) -> None:
-        """Renew the Lease and store `ledger` in it.
+        """Renew the Lease and store the given state in it.
 
-        Raise Conflict if another process of this run wrote meanwhile. The `ledger` property then returns that process's
-        state.
+        Raise Conflict if another process of this run has written the Lease since it was read. `self.ledger` then holds
+        the state that the other process wrote.
         """
         if self._lease is None or self.lost:
             raise Lost(self.lost or f"Lease {self._name} is not held")
@@ -274,7 +279,7 @@ class LeaseLock:
 def _says_anything(lease: Object) -> bool:
     """Return whether the Lease has a holder or stored state.
 
-    Every run leaves one, so a Lease with neither was recreated.
+    A Lease that a run has used always has one or the other. If it has neither, it was recreated.
     """
     return bool(text(lease, "spec", "holderIdentity")) or lease_state_of(lease) != LeaseState()
 

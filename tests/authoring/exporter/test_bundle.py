@@ -18,7 +18,7 @@ def bundled(repository: Path) -> Site:
     return load(repository / "rollout.yaml").model_copy(update={"bundle": True})
 
 
-def test_install_bundle_has_all_orchestrator_objects_with_permits_before_policy_bindings(
+def test_install_bundle_is_complete_and_applies_rollout_permits_before_admission_policy_bindings(
     bundled: Site, kustomize: str, tmp_path: Path
 ) -> None:
     export(bundled, tmp_path)

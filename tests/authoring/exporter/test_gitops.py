@@ -76,7 +76,7 @@ def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitop
 
 
 @pytest.mark.thorough
-def test_overlay_is_complete_and_builds_after_adding_suggested_entries(
+def test_overlay_is_complete_and_builds_after_making_the_manual_edits_that_export_suggests(
     site: Site, gitops: Path, kustomize: str
 ) -> None:
     for todo in export(site, gitops).todos:
@@ -202,7 +202,7 @@ images:  # Renovate bumps it
 
 
 @pytest.mark.thorough
-def test_export_fails_if_kustomization_pins_other_image_tag_than_config_unless_told_to_update_it(
+def test_export_fails_if_image_tags_of_kustomization_and_config_differ_unless_asked_to_update_the_tag(
     site: Site, gitops: Path
 ) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
@@ -219,7 +219,7 @@ def test_export_fails_if_kustomization_pins_other_image_tag_than_config_unless_t
 
 
 @pytest.mark.thorough
-def test_export_warns_about_and_can_rewrite_image_pin_with_separate_tag_and_digest_fields(
+def test_export_warns_if_a_kustomization_sets_both_new_tag_and_digest_and_can_rewrite_that_entry(
     site: Site, gitops: Path
 ) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"

@@ -42,7 +42,7 @@ def versions(root: Path) -> dict[str, Any]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("order", [POOLS, POOLS[::-1]])
-def test_export_only_flag_updates_one_pool_and_using_it_for_each_pool_equals_a_full_export(
+def test_exporting_one_pool_at_a_time_changes_only_that_pool_and_ends_the_same_as_a_full_export(
     order: tuple[str, ...], site: Site, tmp_path: Path
 ) -> None:
     export(with_version(site, "v1.35.0"), tmp_path)
@@ -95,7 +95,7 @@ def test_pool_filter_updates_only_that_pools_document_in_a_file(
     assert changes == ([Change(path, old, expected)] if expected else [])
 
 
-def test_export_only_flag_offers_only_pools_of_clusters_that_have_an_overlay_folder(
+def test_only_pools_of_clusters_with_an_overlay_folder_can_be_exported_individually(
     site: Site, rich_site: Site
 ) -> None:
     """The second cluster of `rich_site` has no overlay folder, so its pools are not exported."""

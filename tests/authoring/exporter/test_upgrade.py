@@ -74,7 +74,7 @@ def test_export_fails_if_this_release_would_parse_an_existing_pools_talos_patch_
 
 
 @pytest.mark.parametrize("case", ["values", "bom"])
-def test_old_config_with_ambiguous_patch_values_or_bom_loads_but_export_function_raises(
+def test_old_config_with_ambiguous_patch_values_or_a_byte_order_mark_can_be_loaded_but_not_exported(
     case: str, tmp_path: Path
 ) -> None:
     restored(tmp_path, case)
@@ -85,7 +85,7 @@ def test_old_config_with_ambiguous_patch_values_or_bom_loads_but_export_function
     assert everything(tmp_path) == before
 
 
-def test_ambiguous_unquoted_patch_values_fail_export_even_without_earlier_exported_files(tmp_path: Path) -> None:
+def test_export_rejects_ambiguous_unquoted_patch_values_even_if_the_output_folder_is_empty(tmp_path: Path) -> None:
     """`export` must fail even in an empty folder, because the pools may be running from manifests kept elsewhere."""
     restored(tmp_path, "values")
     shutil.rmtree(tmp_path / "overlay")
@@ -93,7 +93,9 @@ def test_ambiguous_unquoted_patch_values_fail_export_even_without_earlier_export
     assert not (tmp_path / "overlay").exists()
 
 
-def test_rewriting_ambiguous_patch_values_as_the_error_advises_keeps_exported_objects_unchanged(tmp_path: Path) -> None:
+def test_exported_objects_stay_the_same_after_fixing_ambiguous_patch_values_as_the_error_suggests(
+    tmp_path: Path,
+) -> None:
     before = restored(tmp_path, "values")
     message = run(tmp_path)[1]
     for typed, kept in (("off", "false"), ("007", "7"), ("2.20", "2.2")):
@@ -122,7 +124,7 @@ def test_keep_bom_option_keeps_objects_unchanged_with_or_without_bom_in_file(res
     assert objects(tmp_path) == before
 
 
-def test_removing_bom_from_patch_file_changes_exported_objects_but_adding_it_back_does_not(tmp_path: Path) -> None:
+def test_export_changes_if_a_patch_file_loses_its_byte_order_mark_but_not_if_it_gains_one(tmp_path: Path) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "time.yaml", "\ufeff", "")
     assert run(tmp_path)[0] == 0

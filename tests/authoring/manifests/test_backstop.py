@@ -26,7 +26,7 @@ def test_backstop_is_not_exported_by_default(files: Any) -> None:
     assert "backstop" not in repr(files)
 
 
-def test_backstop_files_are_listed_in_kustomizations(rich_site: Site) -> None:
+def test_periodic_resync_manifests_are_listed_in_the_kustomizations(rich_site: Site) -> None:
     contents = {path.parent.name: content for path, content in kustomizations(rich_site).items()}
     for file in (TEMPLATE, CRON):
         folder, name = file.split("/")
@@ -48,7 +48,7 @@ def test_backstop_uses_its_own_service_account(backstop: dict[str, Any]) -> None
     assert part(backstop, "backstop")["serviceAccountName"] == "capi-rollout-backstop"
 
 
-def test_backstop_covers_every_configured_namespace(backstop: dict[str, Any]) -> None:
+def test_periodic_resync_covers_every_configured_namespace(backstop: dict[str, Any]) -> None:
     inputs = {row["name"]: row["value"] for row in part(backstop, "backstop")["inputs"]["parameters"]}
 
     assert inputs == {

@@ -77,7 +77,7 @@ def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
     )
 
 
-def test_backstop_template_lists_control_plane_kinds_unless_all_clusters_use_talos() -> None:
+def test_periodic_resync_is_given_the_control_plane_kinds_unless_all_clusters_use_talos() -> None:
     def told(site: Site) -> str | None:
         (step,) = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
@@ -86,7 +86,7 @@ def test_backstop_template_lists_control_plane_kinds_unless_all_clusters_use_tal
     assert told(site({}, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
 
 
-def test_admission_policy_intercepts_delete_only_for_kubeadm_clusters_in_enforce_mode() -> None:
+def test_admission_policy_covers_delete_requests_only_if_a_kubeadm_cluster_is_in_enforce_mode() -> None:
     assert operations(site(enforce=True)) == {"CREATE", "UPDATE"}
     assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
     assert operations(site({"enforce": True}, KUBEADM)) == {"CREATE", "UPDATE"}
@@ -141,7 +141,7 @@ def test_invalid_or_provider_incompatible_config_keys_are_rejected(
         ({"Paused": "True"}, 2, "Suspended", False),
     ],
 )
-def test_argo_cd_health_check_reports_kubeadm_control_plane_status_and_rollout_held_by_gate(
+def test_argo_cd_health_of_a_kubeadm_control_plane_follows_its_conditions_and_shows_a_held_rollout(
     changes: dict[str, str], generation: int, status: str, held: bool
 ) -> None:
     (script,) = (lua for kind, lua in checks(site(enforce=True, **KUBEADM)).items() if "Kubeadm" in kind.name)

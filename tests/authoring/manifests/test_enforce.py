@@ -97,7 +97,7 @@ def test_worker_pool_rollout_order_defaults_to_their_order_in_the_config(
 
 
 @pytest.mark.parametrize("bad", [{"workerOrder": ["a", "a"]}, {"workerOrder": ["a,b"]}, {"enforce": "false"}])
-def test_invalid_worker_order_or_enforce_value_is_rejected(site: Site, bad: dict[str, Any]) -> None:
+def test_config_is_rejected_if_worker_order_or_enforce_has_an_invalid_value(site: Site, bad: dict[str, Any]) -> None:
     with pytest.raises(ValidationError, match=next(iter(bad))):
         with_clusters(site, bad)
 
@@ -127,7 +127,7 @@ def test_toggling_enforce_mode_prints_manual_steps_and_disabling_it_removes_gate
 
 
 @pytest.mark.parametrize("modes", [(True, True), (True, False), (False, False)])
-def test_workflow_template_description_explains_only_the_modes_watch_or_enforce_that_clusters_use(
+def test_workflow_template_description_explains_watch_or_enforce_mode_only_if_a_cluster_uses_it(
     site: Site, modes: tuple[bool, bool]
 ) -> None:
     site = with_clusters(site, {"name": "a", "enforce": modes[0]}, {"name": "b", "enforce": modes[1]})
@@ -140,7 +140,7 @@ def test_workflow_template_description_explains_only_the_modes_watch_or_enforce_
 @pytest.mark.parametrize(
     ("before", "after", "errors"), [(True, True, 0), (False, False, 2), (True, False, 2), (False, True, 2)]
 )
-def test_verify_allows_changing_several_worker_pools_at_once_only_if_gate_is_on_before_and_after(
+def test_verify_allows_one_commit_to_change_several_worker_pools_only_if_the_gate_is_and_stays_enabled(
     site: Site, before: bool, after: bool, errors: int, tmp_path: Path
 ) -> None:
     """Gates of another cluster, or of a cluster with the same name in another namespace, do not count."""

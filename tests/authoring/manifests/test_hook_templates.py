@@ -211,7 +211,7 @@ def test_hook_parameter_with_default_is_allowed_in_every_phase(tmp_path: Path) -
         (["a"], ["mine"], ""),
     ],
 )
-def test_hook_that_needs_the_before_machine_result_is_rejected_unless_every_pool_has_one_such_source(
+def test_after_hook_that_needs_a_before_hooks_result_is_rejected_if_that_hook_is_missing_or_ambiguous(
     top: list[str], pool: list[str], error: str, tmp_path: Path
 ) -> None:
     given = {BEFORE: named(*top), "afterMachine": [MINE]}

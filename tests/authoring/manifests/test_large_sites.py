@@ -104,7 +104,7 @@ def test_export_rejects_oversized_object_and_names_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_adding_clusters_keeps_exported_objects_and_removing_them_leaves_no_stale_files(tmp_path: Path) -> None:
+def test_export_only_adds_objects_when_clusters_are_added_and_cleans_up_when_they_are_removed(tmp_path: Path) -> None:
     def stored(count: int) -> set[tuple[str, str]]:
         export(Site.model_validate(fleet(count, spread=True)), tmp_path)
         folder = tmp_path / "overlay/management/capi-rollout"

@@ -12,7 +12,7 @@ def metrics(template: Any, verb: str) -> list[Any]:
     return found
 
 
-def test_only_the_never_retried_report_step_emits_metrics(template: Any) -> None:
+def test_metrics_are_emitted_only_by_the_report_step_which_is_never_retried(template: Any) -> None:
     counted = {verb: len(metrics(template, verb)) for verb in VERBS}
     assert counted == {"preflight": 0, "control-plane": 0, "workers": 0, "report": 5}
     assert part(template, "report")["retryStrategy"]["limit"] == "0"

@@ -159,7 +159,9 @@ def test_health_check_component_patches_argocd_cm_and_keeps_other_settings(
 
 
 @pytest.mark.thorough
-def test_health_check_component_fails_the_build_without_argocd_cm(kustomize: str, site: Site, tmp_path: Path) -> None:
+def test_kustomize_component_for_argo_cd_health_checks_fails_to_build_if_argocd_cm_is_missing(
+    kustomize: str, site: Site, tmp_path: Path
+) -> None:
     """The build must fail, because silently dropping the health checks would deadlock the next Kubernetes minor
     upgrade.
     """

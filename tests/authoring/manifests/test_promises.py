@@ -31,7 +31,7 @@ def test_report_step_is_never_retried(template: Template) -> None:
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
-def test_final_suspend_step_makes_terminated_run_fail(template: Template) -> None:
+def test_workflow_ends_with_a_one_second_suspend_step_so_that_a_terminated_run_fails(template: Template) -> None:
     gate = steps(template)[-1]
     duration = part(template, gate["template"]).get("suspend", {}).get("duration")
     assert duration == "1s"
@@ -65,7 +65,7 @@ def test_every_step_output_parameter_has_a_default(template: Template) -> None:
     )
 
 
-def test_preflight_decision_output_defaults_to_unknown(template: Template) -> None:
+def test_decision_output_of_the_preflight_step_has_the_default_value_unknown(template: Template) -> None:
     (decision, *_) = part(template, "preflight")["outputs"]["parameters"]
     assert decision["valueFrom"].get("default") == "unknown"
 
@@ -107,7 +107,9 @@ def test_steps_get_node_name_from_downward_api(template: Template) -> None:
     assert all(part(template, verb)["script"].get("env") == [node] for verb in VERBS)
 
 
-def test_parameters_are_passed_as_script_source_and_never_as_arguments(template: Template) -> None:
+def test_steps_receive_parameters_through_the_argo_script_source_and_never_on_the_command_line(
+    template: Template,
+) -> None:
     assert all(
         part(template, verb)["script"]["source"] == "{{inputs.parameters}}"
         and part(template, verb)["script"]["command"] == ["python", "-m", "guards", verb]

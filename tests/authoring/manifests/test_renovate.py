@@ -76,7 +76,7 @@ def test_every_step_uses_the_new_image_after_renovate_updates_the_pin(
     assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 6
 
 
-def test_renovate_skips_pin_with_separate_tag_and_digest_fields() -> None:
+def test_renovate_skips_a_kustomize_image_entry_with_separate_tag_and_digest_fields() -> None:
     """Renovate skips an entry with both `newTag` and `digest`, which is why `export` writes tag and digest in one
     field.
     """

@@ -52,7 +52,9 @@ def test_build_without_kustomize_plugin_flags_fails(repository: Encrypted, kusto
 
 
 @pytest.mark.thorough
-def test_kubectl_kustomize_silently_omits_the_secret(repository: Encrypted, tool: Callable[[str], str]) -> None:
+def test_kubectl_kustomize_silently_omits_a_secret_that_ksops_would_decrypt(
+    repository: Encrypted, tool: Callable[[str], str]
+) -> None:
     """kubectl's kustomize has no --enable-exec: it exits with code 0 without a warning, so success proves nothing."""
     done = repository.run(tool("kubectl"), "kustomize", "--enable-alpha-plugins", str(repository.overlay))
 

@@ -27,7 +27,7 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_fleet_semaphore_is_held_only_for_a_repeated_preflight_and_the_control_plane_or_workers_step(
+def test_fleet_semaphore_is_held_only_during_the_second_preflight_and_the_rollout_step_after_it(
     scope: str, more: dict[str, Any]
 ) -> None:
     """The variant with health checks also gets a wait step, because such a run can be suspended to release the

@@ -93,7 +93,7 @@ default/c1:
 
 
 @pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
-def test_changing_soak_changes_one_line_of_the_export(clusters: list[dict[str, Any]]) -> None:
+def test_changing_the_soak_time_changes_one_line_of_the_exported_manifests(clusters: list[dict[str, Any]]) -> None:
     before, after = ("".join(rendered(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
     changed = list(difflib.unified_diff(before.splitlines(), after.splitlines(), n=0))[3:]
     assert [(line[0], line.split()[1], line.split()[-1]) for line in changed] == [
@@ -164,7 +164,9 @@ def test_arbitrary_strings_round_trip_through_settings_yaml(seed: int) -> None:
 
 
 @pytest.mark.thorough
-def test_kustomize_expands_settings_alias_in_every_step(tmp_path: Path, tool: Callable[[str], str]) -> None:
+def test_kustomize_build_expands_the_yaml_alias_for_the_settings_in_every_step(
+    tmp_path: Path, tool: Callable[[str], str]
+) -> None:
     site = site_with(POOLS, {}, query='up{a="{{b}}"}\n  or ${c}')
     (tmp_path / TEMPLATE_FILE).write_text(rendered(site)[FILE])
     (tmp_path / "kustomization.yaml").write_text(f"resources: [{TEMPLATE_FILE}]\n")

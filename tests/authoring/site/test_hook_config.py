@@ -176,7 +176,7 @@ def test_pool_config_needs_only_a_name_if_the_clusters_manifests_are_not_generat
     assert of_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
 
 
-def test_pool_config_needs_all_fields_if_the_clusters_manifests_are_generated(tmp_path: Path) -> None:
+def test_pool_version_and_replicas_are_required_if_export_generates_the_clusters_manifests(tmp_path: Path) -> None:
     with pytest.raises(SiteError) as caught:
         own_manifests(tmp_path, overlay="lab", controlPlane={"name": "cp"}, workers=[{"name": "A", "replicas": None}])
     for error in ("controlPlane.version: missing", "workers[0].replicas: missing", "workers[0].name: seen 'A'"):

@@ -179,7 +179,7 @@ def test_infrastructure_provider_api_group_is_accepted(group: str, repository: P
     ("kind", "resource"),
     [("MetalMachine", "metalmachines"), ("Proxy", "proxies"), ("Ray", "rays"), ("Glass", "glasses"), ("Box", "boxes")],
 )
-def test_a_resource_is_the_plural_of_its_kind(kind: str, resource: str) -> None:
+def test_api_resource_name_is_the_lowercase_plural_of_the_kind(kind: str, resource: str) -> None:
     assert pluralized(kind) == resource
 
 

@@ -66,7 +66,7 @@ def test_patches_of_a_pool_come_after_those_of_the_defaults() -> None:
         "defaults: 3",
     ],
 )
-def test_malformed_structure_passes_through_unchanged_for_later_validation(text: str) -> None:
+def test_shorthand_expansion_leaves_a_malformed_config_unchanged_for_later_validation(text: str) -> None:
     assert read(text, Path("/nowhere")) == (yaml.safe_load(text), [])
 
 

@@ -30,7 +30,9 @@ def assert_recovered(lab: Lab, pool: str, revision: int, broken: str) -> None:
 
 @pytest.mark.deep
 @RECOVERIES
-def test_broken_worker_change_costs_one_machine_and_a_new_commit_recovers(new_lab: NewLab, revision: int) -> None:
+def test_bad_worker_commit_breaks_only_one_machine_and_a_later_commit_repairs_it(
+    new_lab: NewLab, revision: int
+) -> None:
     lab = new_lab({CP: 1, WEB: 3})
     broken = roll_out_a_broken_change(lab, WEB)
     lab.commit(revision, WEB)

@@ -105,7 +105,7 @@ def store_kubeconfig(lab: Lab, group: str) -> None:
     lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": head, "data": data}))
 
 
-def test_failing_object_check_holds_each_machine_and_run_completion(new_lab: NewLab) -> None:
+def test_failing_check_on_a_kubernetes_object_delays_each_removal_and_the_end_of_the_run(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     group = storage_crd(lab)
 

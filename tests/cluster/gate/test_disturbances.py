@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @pytest.mark.parametrize("pools", [{CP: 3}, {WEB: 2, CP: 1, DB: 1}], ids=["control-plane", "workers"])
-def test_permit_is_revoked_when_another_machine_fails_after_the_binding_was_recreated(
+def test_machine_failure_still_revokes_a_permit_after_the_admission_policy_binding_was_recreated(
     new_lab: NewLab, pools: dict[str, int]
 ) -> None:
     """The admission policy must see the revocation: a stale cached RolloutPermit would still allow the removal."""
@@ -58,7 +58,7 @@ def test_powered_off_worker_holds_the_rollout_until_marked_for_deletion(new_lab:
     assert (lab.seen.departures[0].machine, lab.available(WEB, 1)) == (off, 3)
 
 
-def test_failed_delete_after_leaving_etcd_does_not_cost_a_second_member(new_lab: NewLab) -> None:
+def test_no_second_machine_leaves_etcd_while_deleting_the_first_one_keeps_failing(new_lab: NewLab) -> None:
     """The Machine that left etcd still reports Ready.
 
     Marking another Machine for deletion must not remove a second etcd member.

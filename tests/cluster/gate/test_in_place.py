@@ -34,7 +34,7 @@ def assert_updated(lab: Lab, machines: list[str]) -> None:
     assert all(each.at - each.recovered_at >= SETTLE_SECONDS for each in lab.seen.grants[1:] if each.recovered_at)
 
 
-def test_a_commit_is_held_until_a_run_updates_one_machine_at_a_time(new_lab: NewLab) -> None:
+def test_in_place_update_starts_only_with_a_run_and_updates_one_machine_at_a_time(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     machines = lab.machines(WEB)
     with updating_in_place(lab) as extension:
@@ -51,7 +51,7 @@ def test_a_commit_is_held_until_a_run_updates_one_machine_at_a_time(new_lab: New
     assert "2 updated in place" in lab.cli("report", run.name)
 
 
-def test_a_failed_update_costs_one_machine_and_is_reported(new_lab: NewLab) -> None:
+def test_failed_in_place_update_affects_only_one_machine_and_is_reported(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     with updating_in_place(lab) as extension:
         extension.failing = True

@@ -49,7 +49,7 @@ def test_rollout_completes_when_the_step_is_killed_at_every_permit_transition(ne
 
 
 @pytest.mark.deep
-def test_workflow_deleted_with_an_outstanding_permit_removes_only_one_machine(new_lab: NewLab) -> None:
+def test_only_one_machine_is_removed_if_the_workflow_is_deleted_while_a_permit_is_unused(new_lab: NewLab) -> None:
     """The killed pod cannot revoke its permit, so the permit allows one removal, but no second one."""
     lab = new_lab({CP: 1, WEB: 3})
     with permits_unused(lab):
@@ -74,7 +74,7 @@ def test_workflow_deleted_with_an_outstanding_permit_removes_only_one_machine(ne
 
 
 @pytest.mark.deep
-def test_stop_and_hold_annotation_halt_removals_and_a_new_run_finishes_the_rollout(new_lab: NewLab) -> None:
+def test_stop_command_or_hold_annotation_halts_the_rollout_and_a_new_run_finishes_it(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3})
     with permits_unused(lab):
         lab.commit(1, CP)

@@ -13,7 +13,9 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @pytest.mark.parametrize("recovery", ["revert", "roll-forward"])
-def test_a_replacement_that_never_joins_costs_one_machine(new_lab: NewLab, recovery: str) -> None:
+def test_rollout_stops_after_removing_one_machine_if_its_replacement_never_joins(
+    new_lab: NewLab, recovery: str
+) -> None:
     lab = new_lab({CP: 3, WEB: 1}, layout=KUBEADM)
     lab.commit(1, WEB)
     use_machine_template(lab, "broken", joins=False)

@@ -60,7 +60,7 @@ def test_budget_and_pool_order_hold_in_repeated_trials_with_slow_nodes(new_lab: 
 
 
 @pytest.mark.deep
-def test_without_the_policy_binding_the_run_is_refused_and_violations_are_detected(new_lab: NewLab) -> None:
+def test_without_the_policy_binding_the_run_is_refused_and_machines_are_removed_unchecked(new_lab: NewLab) -> None:
     lab = with_late_nodes(new_lab)
     with binding_removed(lab):
         lab.commit(1, DB, WEB, CP)

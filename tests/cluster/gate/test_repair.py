@@ -14,7 +14,7 @@ def wait_for_replacement(lab: Lab, pool: str, machine: str) -> None:
     wait_for(f"{machine} to be replaced", lambda: machine not in lab.machines(pool) and not lab.seen.down)
 
 
-def test_repairs_and_scaling_need_no_run(new_lab: NewLab) -> None:
+def test_gate_allows_scaling_and_replacing_unhealthy_machines_while_no_workflow_is_running(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 2})
     lab.change(WEB, {"replicas": 4})
     wait_for("scaling up", lambda: lab.available(WEB, 0) == 4)
@@ -60,7 +60,7 @@ def test_unavailable_worker_is_removed_first_although_its_pool_is_later_in_the_o
     assert (lab.available(WEB, 1), lab.available(DB, 1)) == (1, 2)
 
 
-def test_scale_down_during_a_held_rollout_completes_with_the_new_replica_count(new_lab: NewLab) -> None:
+def test_pool_scaled_down_while_the_gate_blocks_its_rollout_ends_with_the_new_replica_count(new_lab: NewLab) -> None:
     """The controller combines scaling from 5 to 3 and the rollout's first removal into one MachineSet update, from 5 to
     2.
     """

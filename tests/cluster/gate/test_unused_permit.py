@@ -42,7 +42,7 @@ def test_new_commit_during_controller_back_off_cannot_use_the_earlier_permit(new
     finish(lab, lab.submit("workers"))
 
 
-def test_policy_holds_a_new_commit_when_no_run_is_left_to_revoke_the_permit(new_lab: NewLab) -> None:
+def test_unused_permit_of_a_deleted_run_does_not_let_a_new_commit_roll_out(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     run = with_unused_permit(lab)
     kill_step(lab.management, run.pod("workers"), lab.namespace)

@@ -68,7 +68,7 @@ def test_each_removal_is_attributed_to_a_permit_an_override_or_neither(
     assert [each.authority for each in replay(*changes).departures] == authorities
 
 
-def test_replay_reports_unpermitted_removal_budget_and_order_violations() -> None:
+def test_replay_of_watch_events_detects_a_missing_permit_an_exceeded_budget_and_a_wrong_pool_order() -> None:
     assert replay(W_LEAVES, gate(FOR_C), C_LEAVES).violations(order=("cp", "workers")) == [
         "unpermitted: w",
         "budget: 2 machines were down at once",
@@ -77,13 +77,13 @@ def test_replay_reports_unpermitted_removal_budget_and_order_violations() -> Non
 
 
 @pytest.mark.thorough
-def test_in_place_update_counts_as_one_removal_from_its_first_annotation() -> None:
+def test_repeated_events_of_one_in_place_update_count_as_a_single_removal() -> None:
     v_updates, w_updates = (resource("Machine", name, "set", annotations={UPDATE_IN_PROGRESS: ""}) for name in "vw")
     verdict = replay(gate(FOR_SET), machine_set(1, 2), v_updates, v_updates, w_updates)
     assert [(each.machine, each.in_place) for each in verdict.departures] == [("v", True), ("w", True)]
     assert verdict.violations() == ["unpermitted: w", "budget: 2 machines were down at once"]
 
 
-def test_event_recorder_imports_no_product_code() -> None:
+def test_recorder_of_watch_events_does_not_import_the_code_under_test() -> None:
     code = "import sys, tests.cluster.gate.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=Path(__file__).parents[3])

@@ -31,7 +31,7 @@ def waits(lab: Lab, run: Run, rule: str, times: int = 1) -> None:
 
 
 @pytest.mark.parametrize("rule", [pytest.param("window", marks=pytest.mark.deep), "approval"])
-def test_waiting_run_still_repairs_a_dead_worker_and_is_ended_by_a_new_worker_commit(
+def test_run_awaiting_a_window_or_approval_replaces_a_dead_worker_and_ends_on_a_new_worker_commit(
     new_lab: NewLab, rule: str
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=waiting_for(rule))
@@ -55,7 +55,9 @@ def test_waiting_run_still_repairs_a_dead_worker_and_is_ended_by_a_new_worker_co
 @pytest.mark.deep
 @pytest.mark.cluster("events")
 @pytest.mark.parametrize("rule", ["window", "approval"])
-def test_waiting_run_is_superseded_by_the_run_of_a_control_plane_commit(new_lab: NewLab, rule: str) -> None:
+def test_waiting_run_ends_as_superseded_when_a_control_plane_commit_triggers_a_new_run(
+    new_lab: NewLab, rule: str
+) -> None:
     lab = new_lab({CP: 3, WEB: 1}, settings=waiting_for(rule), triggered=True)
     before = finished_runs(lab)
     lab.commit(1, WEB)

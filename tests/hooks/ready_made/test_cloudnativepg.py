@@ -118,7 +118,7 @@ def test_hook_refuses_to_destroy_an_instance_if_the_postgres_cluster_has_no_read
     workload.refuses(destroy, "no Ready primary", prepared=prepared)
 
 
-def test_in_place_update_destroys_nothing(workload: Workload, prepared: str) -> None:
+def test_hook_runs_no_kubectl_command_for_a_machine_updated_in_place(workload: Workload, prepared: str) -> None:
     workload.run(destroy, prepared=prepared, successor="workers-old")
     assert workload.commands == []
 

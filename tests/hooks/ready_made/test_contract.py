@@ -21,7 +21,7 @@ NUMBERS = json.dumps({"osds": [0], "disks": {"default-disk": True}, "claims": ["
 
 
 @pytest.mark.parametrize("name", ["etcd_snapshot", "silence", "rook", "longhorn", "cloudnativepg"])
-def test_config_example_in_each_docstring_names_hooks_with_only_known_inputs(name: str) -> None:
+def test_config_example_in_each_ready_made_hooks_docstring_names_real_hooks_and_valid_inputs(name: str) -> None:
     module = importlib.import_module(f"examples.hooks.{name}")
     (block,) = re.findall(r"^    hooks:\n(?:     .*\n)+", module.__doc__, re.MULTILINE)
     phases = yaml.safe_load(textwrap.dedent(block))["hooks"]
@@ -41,7 +41,7 @@ def test_config_example_in_each_docstring_names_hooks_with_only_known_inputs(nam
 
 @DESTRUCTIVE
 @pytest.mark.parametrize("prepared", ["", "{", "null", "[]", "{}", "a log line", NUMBERS])
-def test_destructive_hook_refuses_to_run_without_ids_recorded_by_its_before_machine_hook(
+def test_destructive_hook_refuses_to_run_unless_its_before_machine_hook_recorded_what_to_remove(
     workload: Workload, hook: Any, prepared: str
 ) -> None:
     workload.refuses(hook, "were recorded for workers-old.*then close the replacement", prepared=prepared)

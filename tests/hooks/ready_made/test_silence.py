@@ -81,6 +81,6 @@ def test_silence_expires_by_itself_and_can_be_recreated(url: str) -> None:
     assert "ours" in silenced(url)
 
 
-def test_machine_without_a_node_silences_nothing(url: str) -> None:
+def test_hook_creates_no_alertmanager_silence_for_a_machine_without_a_node(url: str) -> None:
     assert call(create, url=url, node="") == ""
     assert silences(url) == []

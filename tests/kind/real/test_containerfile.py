@@ -43,7 +43,7 @@ def test_docker_build_produces_the_same_library_and_guards_files_as_the_build_sc
     assert different == []
 
 
-def test_docker_built_image_has_the_same_config_as_the_build_scripts_image_and_runs(image: str) -> None:
+def test_image_from_docker_build_runs_and_has_the_same_config_as_the_one_from_the_build_script(image: str) -> None:
     config = json.loads(shows("docker", "inspect", "--format", "{{json .Config}}", image))
     config["Env"] = [each for each in config["Env"] if not each.startswith("PIP_")]  # set by the stand-in base image
     assert {key: config[key] for key in build.CONFIG} == build.CONFIG

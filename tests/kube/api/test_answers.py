@@ -66,7 +66,7 @@ def test_get_rediscovers_api_version_after_it_is_removed(client: Client, server:
 METAL = "infrastructure.cluster.x-k8s.io"
 
 
-def test_a_kind_is_discovered_with_its_resource_at_the_first_version_that_has_it(
+def test_discovery_finds_the_resource_name_of_a_kind_in_the_first_api_version_that_serves_it(
     client: Client, server: Faulty
 ) -> None:
     server.versions[METAL] = ["v1", "v1alpha3"]

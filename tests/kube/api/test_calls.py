@@ -121,7 +121,9 @@ def test_a_read_is_tried_three_times(calls: Calls, server: Faulty, fake_time: Fa
     assert (len(server.seen), len(fake_time.slept)) == (3, 2)
 
 
-def test_credential_reload_does_not_count_as_attempt(calls: Calls, server: Faulty) -> None:
+def test_retry_after_reloading_credentials_does_not_count_toward_the_attempt_limit(
+    calls: Calls, server: Faulty
+) -> None:
     server.script = [failure(500, "later"), failure(500, "later"), failure(401, "expired"), DONE]
     assert get(calls) == b'{"done": true}'
 

@@ -47,7 +47,7 @@ def every_form(secret: str) -> list[str]:
 
 
 @pytest.mark.parametrize("secret", [TOKEN, KEY])
-def test_secret_is_detected_in_every_encoding(secret: str) -> None:
+def test_leak_detector_finds_a_planted_secret_in_every_encoding(secret: str) -> None:
     assert [form for form in every_form(secret) if not leaks(f"<{form}>")] == []
 
 
@@ -111,13 +111,15 @@ WAYS_OUT = (printed, logged, raised, raised_by_talos, quoted_by_a_cause, sent, a
 
 @pytest.mark.parametrize("way", WAYS_OUT)
 @pytest.mark.parametrize("secret", [TOKEN, KEY])
-def test_leak_is_detected_on_every_output_channel(ears: Ears, way: Callable[[str], None], secret: str) -> None:
+def test_leak_detector_finds_a_planted_secret_on_every_output_channel(
+    ears: Ears, way: Callable[[str], None], secret: str
+) -> None:
     with suppress(Exception):  # the outcome of the call does not matter
         way(secret)
     assert ears.leaks() != []
 
 
-def test_token_in_authorization_header_is_not_a_leak(ears: Ears) -> None:
+def test_leak_detector_does_not_report_a_token_sent_in_the_authorization_header(ears: Ears) -> None:
     transport = Transport(Endpoint("http://127.0.0.1:1"), HASTY)
     with suppress(Unreachable):
         transport.send("GET", "http://127.0.0.1:1/", {"Authorization": f"Bearer {TOKEN}"}, seconds=HASTY.total)
@@ -135,7 +137,7 @@ def test_secret_printed_to_stdout_fails_the_test(pytester: pytest.Pytester) -> N
     done.stdout.fnmatch_lines(["*a planted secret was printed*"])
 
 
-def test_talosconfig_key_is_registered_as_canary_when_loaded(ears: Ears, tmp_path: Path) -> None:
+def test_leak_detector_finds_the_private_key_of_a_loaded_talosconfig(ears: Ears, tmp_path: Path) -> None:
     authority = Authority()
     pair = authority.client(["os:operator"])
     (tmp_path / "default.homelab").write_text(talosconfig(authority, client=pair))

@@ -52,7 +52,7 @@ def test_first_date_header_sets_clock_forwards_or_backwards(ours: timedelta) -> 
     assert clocks.pass_by(60) - NOON >= timedelta(seconds=60)
 
 
-def test_later_date_headers_update_only_the_skew_estimate() -> None:
+def test_date_headers_after_the_first_change_the_server_offset_but_not_the_current_time() -> None:
     clocks = Clocks(NOON)
     for offset in (0, 25, -3, 3600, 0, -86_400):
         before = clocks.server.now()

@@ -110,7 +110,7 @@ def test_list_with_older_resource_version_is_rejected(client: Client, server: Fa
     assert names(client) == ["b"]
 
 
-def test_list_stale_for_five_minutes_is_reported_as_etcd_restore(
+def test_etcd_restore_is_suspected_if_lists_return_an_older_resource_version_for_five_minutes(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:
     """After etcd is restored from a backup, the run's earlier observations are no longer valid."""
@@ -138,7 +138,7 @@ def test_stale_list_timer_resets_when_server_catches_up(client: Client, server: 
         fake_time.at += 200
 
 
-def test_client_still_reports_a_past_resource_version_regression_after_the_server_catches_up(
+def test_client_remembers_that_a_resource_version_went_backwards_even_after_the_server_catches_up(
     client: Client, server: Faulty
 ) -> None:
     server.script = [reply(200, page("a", version="20")), reply(200, page("a", version="19"))]
@@ -161,7 +161,7 @@ def one(version: str, uid: str = "u-1") -> bytes:
     [(one("20"), False), (one("21"), False), (one("19"), True), (one("19", "u-2"), False), (one("x"), False)],
     ids=["same", "newer", "older", "another object", "no number"],
 )
-def test_resource_version_regression_of_single_object_is_recorded(
+def test_client_notices_when_an_object_comes_back_with_an_older_resource_version(
     client: Client, server: Faulty, then: bytes, back: bool
 ) -> None:
     """An object with the same name but another UID was recreated, so it does not count as older."""

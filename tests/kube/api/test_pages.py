@@ -87,13 +87,13 @@ def versions(fake_time: FakeTime) -> Versions:
     return Versions(fake_time.monotonic)
 
 
-def test_version_tracker_starts_empty_and_accepts_version_zero(versions: Versions) -> None:
+def test_resource_version_tracker_starts_empty_and_accepts_resource_version_zero(versions: Versions) -> None:
     assert (versions.went_back, versions.newest("machines")) == ("", None)
     versions.accept("machines", 0, "list")
     assert (versions.went_back, versions.newest("machines")) == ("", 0)
 
 
-def test_lists_with_older_resource_versions_are_rejected_and_the_first_regression_is_remembered(
+def test_list_with_an_older_resource_version_is_rejected_and_the_first_such_error_is_kept(
     versions: Versions,
 ) -> None:
     versions.accept("machines", 20, "list")
@@ -122,7 +122,7 @@ def test_persistently_stale_lists_are_reported_as_etcd_restore(versions: Version
         older()
 
 
-def test_resource_version_regression_is_tracked_per_uid(versions: Versions) -> None:
+def test_decreasing_resource_version_is_detected_separately_for_each_object_uid(versions: Versions) -> None:
     versions.saw("u-1", "20", "get a")
     versions.saw("u-1", "20", "get a")
     versions.saw("u-2", "5", "get b")
@@ -133,7 +133,9 @@ def test_resource_version_regression_is_tracked_per_uid(versions: Versions) -> N
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
-def test_invalid_uid_or_resource_version_is_not_tracked(versions: Versions, uid: object, version: str | None) -> None:
+def test_resource_version_decrease_is_ignored_if_the_uid_or_version_is_invalid(
+    versions: Versions, uid: object, version: str | None
+) -> None:
     for number in (2, 1):
         versions.saw(uid, version and version.format(number), "get a")
     assert versions.went_back == ""

@@ -68,7 +68,7 @@ def test_watch_starts_at_resource_version_of_last_list(listed: int | None) -> No
     assert (life.begun, life.changed, life.pauses) == ([listed, listed], [], [])
 
 
-def test_next_watch_starts_at_highest_bookmark() -> None:
+def test_next_watch_starts_at_the_highest_resource_version_of_the_bookmark_events() -> None:
     marks = Watch((event("BOOKMARK", "25"), event("BOOKMARK", "20")))
     life = Life(marks, OK, listed=10)
     assert (life.begun, life.changed) == ([10, 25], []), "a bookmark is no change"
@@ -168,5 +168,5 @@ def test_final_line_without_newline_is_yielded() -> None:
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b'{"type":"BOOKMARK"', b'{"type":"BOOKMARK","object":{}}', b"\xff"])
-def test_malformed_lines_are_not_bookmarks(line: bytes) -> None:
+def test_malformed_watch_line_is_not_parsed_as_a_bookmark_event(line: bytes) -> None:
     assert bookmark(line) == 0

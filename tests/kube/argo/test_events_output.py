@@ -72,7 +72,7 @@ def test_unknown_event_types_and_keys_from_a_later_release_are_ignored() -> None
 @pytest.mark.parametrize(
     "text", ["", "[", "{}", "[1]", '[{"type": "end"}]', '[{"type": "start", "at": "2026-01-01T12:00:00"}]']
 )
-def test_an_invalid_output_has_no_events(text: str) -> None:
+def test_invalid_events_output_parameter_is_read_as_an_empty_list(text: str) -> None:
     assert read(text) == []
 
 
@@ -95,14 +95,14 @@ def test_events_output_stays_within_its_size_limit(limit: int) -> None:
     assert len(written(events * 200, limit).encode()) <= limit
 
 
-def test_oversized_end_event_keeps_either_all_suggested_commands_or_none() -> None:
+def test_truncated_result_of_a_step_keeps_either_all_suggested_commands_or_none() -> None:
     for count, kept in ((200, 200), (400, 0)):
         (end,) = read(written([Ended(NOON, 3, "x" * 50_000, ("k" * 100,) * count)]))
         assert isinstance(end, Ended)
         assert (len(end.message.encode()), end.commands) == (8_192, ("k" * 100,) * kept)
 
 
-def test_rule_finding_becomes_an_event_each_time_it_reappears_but_plain_log_lines_do_not(tmp_path: Path) -> None:
+def test_finding_is_recorded_as_an_event_when_it_appears_and_again_when_it_returns(tmp_path: Path) -> None:
     journal, finding = Journal(io.StringIO(), outputs=tmp_path), Finding("G6", "one too many")
     for second, lines in enumerate([(finding,), (finding, "text [G3]"), (), (finding,)]):
         journal.say(after(second), *lines)
@@ -138,7 +138,7 @@ def test_suggested_commands_are_parsed_from_argo_node_message_when_step_has_no_o
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("of", ["retries of every step", "suspensions"])
-def test_outputs_of_fifty_retries_or_suspensions_fit_workflow_size_limit(tmp_path: Path, of: str) -> None:
+def test_workflow_stays_within_argos_size_limit_after_fifty_retries_or_suspensions(tmp_path: Path, of: str) -> None:
     """Argo fails a Workflow whose compressed nodes exceed 1 MiB. Generated names compress badly."""
     chance = random.Random(1)
 

@@ -36,7 +36,7 @@ def result(workflow: dict[str, Any], **spec: str) -> Any:
     return judge(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
 
 
-def test_run_stops_counting_as_queued_once_the_preflight_step_after_the_queue_starts() -> None:
+def test_run_is_no_longer_reported_as_queued_once_it_leaves_the_queue_and_repeats_preflight() -> None:
     assert waiting_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
     assert [each.until - each.since for each in stays(working)] == [timedelta(minutes=20)]
@@ -51,9 +51,7 @@ def test_run_stops_counting_as_queued_once_the_preflight_step_after_the_queue_st
         (node("preflight", "Succeeded", decision="converged"), Exit.DONE),
     ],
 )
-def test_result_of_queued_run_comes_from_the_preflight_step_repeated_after_the_queue(
-    second: dict[str, Any], expected: Exit
-) -> None:
+def test_run_that_was_queued_takes_its_result_from_its_second_preflight(second: dict[str, Any], expected: Exit) -> None:
     assert result(queued(second, phase="Succeeded")).exit is expected
 
 
@@ -63,7 +61,7 @@ def test_run_that_never_left_queue_does_not_succeed() -> None:
     assert result(queued(phase="Error")).exit is Exit.CONTRACT
 
 
-def test_run_stopped_in_queue_is_interrupted_without_exit_hook_result() -> None:
+def test_run_stopped_in_the_queue_counts_as_interrupted_although_its_exit_handler_gave_no_result() -> None:
     stopped = queued(phase="Failed") | {"spec": {"shutdown": "Stop"}}
     stopped["status"]["phase"] = "Failed"
     assert result_of(stopped).exit is Exit.INTERRUPTED

@@ -72,7 +72,7 @@ def test_step_without_pod_attempts_takes_its_message_from_its_argo_retry_node() 
     assert found.message == "retryStrategy.expression evaluated to false"
 
 
-def test_unstarted_workflow_has_no_steps_and_steps_are_read_from_compressed_nodes_field() -> None:
+def test_steps_are_read_from_a_workflow_even_if_argo_has_compressed_its_nodes() -> None:
     assert read_steps({"metadata": {"uid": "uid-1"}}) == []
     plain, packed = workflow(GO, RUNNING), workflow()
     nodes = json.dumps(plain["status"]["nodes"]).encode()

@@ -105,13 +105,13 @@ def test_machine_is_outdated_if_its_template_has_the_same_name_but_another_kind_
         assert why.count("metal-1") == 2
 
 
-def test_machine_without_cloned_from_groupkind_counts_as_up_to_date() -> None:
+def test_machine_counts_as_up_to_date_if_the_cloned_from_groupkind_annotation_is_missing() -> None:
     machine_of = infrastructure_machine("cp-1-metal", template="metal-0")
     del machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"]
     assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
 
 
-def test_empty_versus_absent_talos_patch_list_adds_note_and_makes_control_plane_state_unknown() -> None:
+def test_control_plane_state_is_unknown_if_its_patch_list_is_empty_but_its_machines_have_none() -> None:
     """Check that an empty patch list is flagged: the Talos provider would replace machines forever, although this
     project's comparison finds none outdated.
     """

@@ -176,7 +176,9 @@ def test_failed_preflight_check_is_read_from_legacy_conditions() -> None:
         ("False", "Scaling up would be blocked because X does not exist", "X does not exist"),
     ],
 )
-def test_missing_deployment_template_is_reported_as_blocker(status: str, message: str, cause: str) -> None:
+def test_machine_deployment_is_reported_as_blocked_if_its_template_does_not_exist(
+    status: str, message: str, cause: str
+) -> None:
     wire = reporting(deployment(), "v1beta2", ScalingUp=(status, "", message))
     assert workers("v1beta2", machine_set(), wire).partition("blocked: ")[2] == cause
 

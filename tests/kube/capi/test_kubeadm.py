@@ -94,7 +94,7 @@ def test_no_permit_unless_etcd_and_the_components_are_healthy(lab: Kubeadm, cond
     assert permitted(lab.poll()) == []
 
 
-def test_external_etcd_needs_no_etcd_condition_for_permit(lab: Kubeadm) -> None:
+def test_control_plane_with_external_etcd_gets_a_permit_without_an_etcd_health_condition(lab: Kubeadm) -> None:
     lab.kcp["spec"]["kubeadmConfigSpec"] = {"clusterConfiguration": {"etcd": {"external": {"endpoints": ["e"]}}}}
     lab.report("homelab-cp", EtcdClusterHealthy=None)
     lab.outdate()
@@ -112,13 +112,15 @@ def test_external_etcd_needs_no_etcd_condition_for_permit(lab: Kubeadm) -> None:
         ("aax", "12", "cp-1"),
     ],
 )
-def test_machine_to_permit_is_chosen_by_failure_domain(lab: Kubeadm, domains: str, old: str, expected: str) -> None:
+def test_failure_domains_decide_which_control_plane_machine_gets_the_removal_permit(
+    lab: Kubeadm, domains: str, old: str, expected: str
+) -> None:
     spread(lab, *domains)
     lab.outdate(*(f"cp-{number}" for number in old))
     assert permitted(lab.poll()) == [expected]
 
 
-def test_machines_with_delete_annotation_are_permitted_first_and_outdated_ones_before_current_ones(
+def test_machine_with_delete_annotation_gets_the_permit_first_and_an_outdated_one_wins_a_tie(
     lab: Kubeadm,
 ) -> None:
     lab.outdate("cp-1", "cp-3")
@@ -136,7 +138,9 @@ def test_a_broken_machine_goes_first_if_all_other_members_are_healthy(lab: Kubea
     assert permitted(lab.poll()) == []
 
 
-def test_replacement_that_never_joined_gets_removal_permit_only_with_delete_machine_annotation(lab: Kubeadm) -> None:
+def test_new_machine_that_never_joined_may_be_removed_only_if_it_has_the_delete_machine_annotation(
+    lab: Kubeadm,
+) -> None:
     lab.outdate()
     del lab.named("cp-3")["status"]["nodeRef"]
     lab.report("cp-3", Ready="False", EtcdMemberHealthy="Unknown")

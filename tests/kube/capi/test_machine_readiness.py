@@ -88,7 +88,7 @@ def test_available_is_read_independently_of_ready(version: str) -> None:
     assert (found.ready.status, found.available) == (Ready.TRUE, Ready.FALSE)
 
 
-def test_node_healthy_is_readiness_fallback_before_cluster_api_1_9() -> None:
+def test_readiness_is_read_from_the_node_healthy_condition_before_cluster_api_1_9() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("True", ""), NodeHealthy=("False", "NodeProvisioning"))
     row = machine_row(wire, "v1beta1")

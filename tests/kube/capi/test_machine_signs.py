@@ -116,14 +116,14 @@ def test_a_status_is_stale_when_it_is_older_than_the_spec(
     assert row.sight.stale is stale
 
 
-def test_status_of_machine_without_ready_condition_is_not_considered_stale() -> None:
+def test_machine_that_has_no_ready_condition_does_not_count_as_having_outdated_conditions() -> None:
     """Check that a Machine without a Ready condition is not stale, because it has no earlier state to fall back on."""
     row = machine_row(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
     assert row.sight == Sight()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
-def test_connection_down_reason_on_ready_or_node_healthy_counts_only_while_ready_is_unknown(
+def test_connection_down_reason_marks_a_machine_as_unreachable_only_while_ready_is_unknown(
     ready: str, healthy: str
 ) -> None:
     def seen(status: str) -> tuple[bool, bool]:
@@ -238,7 +238,9 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 
 
 @BOTH
-def test_only_externally_remediated_condition_blocks_remediation_of_talos_control_plane_machine(version: str) -> None:
+def test_machine_health_check_blocks_remediating_a_talos_control_plane_only_via_external_remediation(
+    version: str,
+) -> None:
     """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""
 
     def claims(kind: str) -> int:
@@ -250,6 +252,8 @@ def test_only_externally_remediated_condition_blocks_remediation_of_talos_contro
 
 @BOTH
 @pytest.mark.parametrize("mark", ["skip-remediation", "remediate-machine", "delete-machine"])
-def test_user_annotations_block_remediation(version: str, mark: str) -> None:
+def test_skip_remediation_remediate_machine_and_delete_machine_annotations_block_remediation(
+    version: str, mark: str
+) -> None:
     found = machine_row(machine(version, annotations={f"{LABEL}{mark}": ""}), version)
     assert found.remediation_blocked_by == (f"it carries the annotation {LABEL}{mark}",)

@@ -44,7 +44,7 @@ def changed(kind: str, part: str, **fields: Any) -> Change:
 
 
 @pytest.mark.parametrize("pool", [CP, WORKERS], ids=str)
-def test_remediation_is_allowed_when_nothing_changed(pool: Pool) -> None:
+def test_remediation_is_allowed_if_nothing_changed_since_the_last_poll(pool: Pool) -> None:
     assert why(lambda objects: None, pool) is None
 
 
@@ -64,5 +64,7 @@ def test_remediation_is_allowed_when_nothing_changed(pool: Pool) -> None:
         (changed("Machine", "metadata", resourceVersion="11"), CP, "Machine w-1 has changed since the last poll"),
     ],
 )  # fmt: skip
-def test_change_since_last_poll_blocks_remediation_with_reason(change: Change, pool: Pool, said: str | None) -> None:
+def test_pause_hold_or_machine_change_since_the_last_poll_blocks_remediation_and_is_named(
+    change: Change, pool: Pool, said: str | None
+) -> None:
     assert why(change, pool) == said

@@ -331,7 +331,7 @@ def test_resource_version_going_backwards_is_reported_in_all_later_snapshots(
 
 
 @pytest.mark.thorough
-def test_required_conditions_are_evaluated_for_every_machine(serve: Serve, clock: StandingClock) -> None:
+def test_every_machine_is_checked_against_the_required_conditions_parameter(serve: Serve, clock: StandingClock) -> None:
     seen = observer(serve(), clock, requiredConditions="Ready, StorageSettled").poll()
     assert {each.unmet for each in seen.machines} == {("StorageSettled is missing",)}
     assert {each.unmet for each in observer(serve(), clock).poll().machines} == {()}

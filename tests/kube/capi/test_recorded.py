@@ -96,7 +96,7 @@ def test_recordings_in_v1beta1_and_v1beta2_give_the_same_snapshot(lab: str, mome
 
 
 @pytest.mark.parametrize("moment", RECORDINGS["talos"]["moments"])
-def test_every_recorded_object_of_the_talos_providers_is_read(moment: str) -> None:
+def test_objects_recorded_from_the_real_talos_providers_can_all_be_parsed(moment: str) -> None:
     (plane,) = [rows.control_plane_row(item, "v1alpha3") for item in seen("talos", moment, CONTROL_PLANES)]
     assert (plane.replicas, plane.strategy.max_surge) == (3, 0)
     assert plane.state.config
@@ -137,7 +137,9 @@ def test_recordings_contain_every_expected_rollout_stage() -> None:
 
 
 @EACH_OF_A_ROLL
-def test_machine_counts_match_each_recorded_rollout_moment(lab: str, moment: str, scope: Scope, shown: str) -> None:
+def test_machines_are_counted_correctly_in_each_snapshot_recorded_during_a_real_rollout(
+    lab: str, moment: str, scope: Scope, shown: str
+) -> None:
     assert count(lab, moment, scope) == SHOWN[shown]
     other = Scope.WORKERS if scope is Scope.CONTROL_PLANE else Scope.CONTROL_PLANE
     if lab == "talos":

@@ -61,11 +61,13 @@ class Eye:
         (Scope.WORKERS, [EVERY_POLL[0], EVERY_POLL[2], *WORKERS, *CHECKS]),
     ],
 )
-def test_each_scope_reads_its_own_kinds_and_all_machines(scope: Scope, asked: list[str]) -> None:
+def test_poll_lists_all_machines_but_only_the_kinds_needed_for_the_pools_being_rolled_out(
+    scope: Scope, asked: list[str]
+) -> None:
     assert Eye(scope).asks() == asked
 
 
-def test_later_polls_relist_machines_and_changed_kinds_and_everything_after_five_minutes() -> None:
+def test_each_poll_relists_only_machines_and_changed_kinds_except_for_a_full_relist_every_five_minutes() -> None:
     eye = Eye()
     everything = eye.asks()
     assert eye.asks() == EVERY_POLL

@@ -77,7 +77,7 @@ def test_talos_config_equality_matches_provider_deep_equal(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
-def test_empty_versus_absent_list_is_no_difference_but_is_flagged(case: str) -> None:
+def test_empty_list_and_missing_list_compare_as_equal_but_the_field_is_reported_separately(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == {case}
@@ -85,7 +85,9 @@ def test_empty_versus_absent_list_is_no_difference_but_is_flagged(case: str) -> 
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
-def test_empty_versus_absent_image_factory_is_no_difference_but_is_flagged(empty: dict[str, Any]) -> None:
+def test_empty_and_absent_image_factory_fields_compare_as_equal_but_the_mismatch_is_recorded(
+    empty: dict[str, Any],
+) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other)
@@ -97,7 +99,7 @@ def test_image_factory_and_unknown_fields_count_as_differences() -> None:
     assert differences({**BASE, "fieldOfTomorrow": 1}, BASE)[0].startswith("controlPlaneConfig.fieldOfTomorrow ")
 
 
-def test_real_difference_is_not_flagged_as_empty_versus_absent() -> None:
+def test_adding_a_config_patch_is_a_real_difference_and_not_just_an_empty_versus_a_missing_field() -> None:
     one, other = talos_fingerprints({**BASE, "configPatches": []}), talos_fingerprints(patch(1))
     assert len(talos_differences(one, other)) == 1
     assert only_empty_in_one(one, other) == set()
@@ -180,7 +182,9 @@ BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 
 @pytest.mark.parametrize("path", ROLLS)
 @BOTH
-def test_change_of_rollout_triggering_field_is_one_difference(version: str, path: tuple[str, ...]) -> None:
+def test_changing_one_field_that_triggers_a_rollout_is_reported_as_exactly_one_difference(
+    version: str, path: tuple[str, ...]
+) -> None:
     assert len(changed(version, *path, to=ROLLS[path])) == 1
 
 
@@ -190,7 +194,9 @@ def test_verify_command_and_running_workflow_agree_on_which_template_fields_trig
 
 @pytest.mark.parametrize("path", IN_PLACE)
 @BOTH
-def test_field_updated_in_place_is_not_a_difference(version: str, path: tuple[str, ...]) -> None:
+def test_changing_a_field_that_cluster_api_updates_in_place_does_not_make_a_machine_outdated(
+    version: str, path: tuple[str, ...]
+) -> None:
     assert changed(version, *path, to=IN_PLACE[path]) == []
 
 
@@ -209,7 +215,7 @@ def test_changed_api_version_or_namespace_of_reference_is_not_a_difference(path:
     assert changed("v1beta1", *path, "namespace", to="other") == []
 
 
-def test_difference_shows_both_values_and_api_group_only_if_it_differs() -> None:
+def test_outdated_reason_shows_actual_and_wanted_value_and_the_api_group_only_if_it_differs() -> None:
     assert changed("v1beta2", "infrastructureRef", "name", to="metal-2") == [
         "infrastructure MetalMachineTemplate metal-1, wanted MetalMachineTemplate metal-2"
     ]
@@ -224,7 +230,7 @@ def test_difference_shows_both_values_and_api_group_only_if_it_differs() -> None
     ]
 
 
-def test_missing_field_is_reported_as_absent() -> None:
+def test_template_difference_describes_a_missing_field_as_absent() -> None:
     bare, full = deployment(), deployment()
     del bare["spec"]["template"]["spec"]["version"]
     full["spec"]["template"]["spec"] |= {"failureDomain": "rack-2", "bootstrap": {"dataSecretName": "a"}}

@@ -47,7 +47,7 @@ def test_preflight_checks_rollout_strategy_of_pool_whose_topology_upgrade_is_sti
     assert "max-surge" in refused_by(lab.poll())
 
 
-def test_the_run_permits_workers_that_the_topology_changes_later(lab: Kubeadm) -> None:
+def test_running_run_grants_permits_for_workers_that_the_topology_controller_upgrades_later(lab: Kubeadm) -> None:
     lab.set_control_plane_version(NEW)
     first = lab.poll()
     lab.roll_workers(NEW)
@@ -66,7 +66,7 @@ def test_no_worker_permit_while_its_topology_upgrade_is_pending(lab: Kubeadm, co
     assert (permitted(lab.poll()), decision(lab.poll())) == ([], "roll")
 
 
-def test_workers_are_permitted_between_steps_of_chained_upgrade(lab: Kubeadm) -> None:
+def test_workers_get_a_permit_at_an_intermediate_version_of_a_multi_version_upgrade(lab: Kubeadm) -> None:
     lab.cluster["spec"]["topology"]["version"] = "v1.39.0"
     lab.cluster["metadata"]["annotations"] = {"topology.internal.cluster.x-k8s.io/upgrade-step": "v1.38.0"}
     lab.set_control_plane_version("v1.38.0")

@@ -52,14 +52,14 @@ def test_initial_updating_condition_is_not_mistaken_for_finished_update(at: str,
 
 
 @pytest.mark.parametrize(("kubelet", "old"), [("v1.9.0", True), ("v1.35.0+rke2r1", False), ("v1.36.0", False)])
-def test_kubelet_is_reported_as_old_only_below_machine_version(kubelet: str, old: bool) -> None:
+def test_kubelet_is_reported_as_old_only_if_its_version_is_lower_than_the_machines(kubelet: str, old: bool) -> None:
     assert read({}, "False", kubelet).old_kubelet == (kubelet if old else "")
 
 
 @pytest.mark.parametrize(
     ("key", "sources"), [("receive-machines-from-machinesets", ("a", "b")), ("move-machines-to-machineset", ("set-1",))]
 )
-def test_source_of_in_place_machine_move_is_read_from_sending_or_receiving_machine_set(
+def test_machine_sets_that_give_up_machines_for_an_in_place_update_are_read_from_annotations(
     key: str, sources: tuple[str, ...]
 ) -> None:
     item = machine_set()

@@ -170,7 +170,7 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
     assert again.outcome.generations == generations
 
 
-def test_duration_estimates_are_dropped_first_when_space_runs_out() -> None:
+def test_duration_estimates_are_dropped_first_when_the_state_does_not_fit_into_the_lease() -> None:
     """Check that near the Lease's size limit the estimated replacement durations are omitted, and the rest of the state
     stays intact.
     """
@@ -184,7 +184,7 @@ def knowing(count: int) -> LeaseState:
     return LeaseState(progress=RunState(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
 
 
-def test_oversized_state_loses_per_machine_fields_and_is_flagged_as_incomplete() -> None:
+def test_run_state_too_large_for_the_lease_drops_per_machine_fields_and_is_flagged_as_incomplete() -> None:
     """Check that trimming oversized state keeps the fields that name no single machine, and those that rule out G3, the
     budget exception for overlapping control-plane machines.
     """
@@ -240,7 +240,7 @@ def test_machines_outside_run_scope_use_no_lease_space(scope: str) -> None:
     assert not again.forgetful
 
 
-def test_state_fits_with_thousands_of_machine_changes_or_notifications() -> None:
+def test_run_state_fits_in_lease_annotations_with_thousands_of_machine_changes_or_notifications() -> None:
     before = advance(RunState(started_at=NOON), snapshot(), parameters()).memory
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))
     told = replace(before, told={f"{number:016}": True for number in range(3000)})

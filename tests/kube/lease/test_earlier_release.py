@@ -68,7 +68,7 @@ def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: s
     }
 
 
-def test_pinned_pool_generations_are_read_from_new_key_when_legacy_key_is_also_present() -> None:
+def test_pool_generations_are_read_from_the_new_lease_key_if_the_legacy_key_is_also_present() -> None:
     """Check that the Lease's `pinned` key wins over the legacy `pins` key.
 
     Both can be present after switching between an older and a newer release.
@@ -116,7 +116,7 @@ def test_previous_release_remediations_count_against_budget() -> None:
 
 
 @pytest.mark.thorough
-def test_next_run_is_refused_if_previous_release_run_remediated_but_recorded_no_result() -> None:
+def test_run_is_refused_if_a_run_of_the_previous_release_rebooted_a_machine_and_stored_no_result() -> None:
     bench = until(45)
     replaced(bench, "reboot-proven")
     again = next_run(bench, "another-run")
@@ -151,7 +151,7 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
         assert keys(list(own)) >= keys(list(other))
 
 
-def test_stored_remediation_states_and_machine_progress_stages_are_valid_for_previous_release() -> None:
+def test_previous_release_knows_the_remediation_states_and_machine_stages_stored_in_the_lease() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
     memory = lease_state_of(RECORDED["act-sent"]).progress

@@ -83,7 +83,7 @@ def test_first_pod_acquires_precreated_empty_lease(
     assert lease(world)["spec"]["holderIdentity"] == ME
 
 
-def test_retry_pod_that_finds_an_empty_lease_reports_the_runs_lease_as_deleted(bench: Bench, world: Simulation) -> None:
+def test_later_pod_of_a_run_treats_an_empty_lease_as_having_been_deleted(bench: Bench, world: Simulation) -> None:
     put_bare_lease(world, {})
     later = fence(bench)
     assert f"Lease {LEASE_NAME} was deleted" in later.acquire(first_pod=False)
@@ -140,7 +140,9 @@ def test_lease_of_running_or_unknown_holder_is_never_taken_over(
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed", "Error"])
-def test_lease_held_by_finished_workflow_does_not_block(bench: Bench, world: Simulation, phase: str) -> None:
+def test_lease_held_by_a_finished_workflow_does_not_block_a_new_run(
+    bench: Bench, world: Simulation, phase: str
+) -> None:
     put_lease(world, LeaseState(outcome=outcome(3, "uid-2")), OTHER)
     world.put_workflow("other", "uid-2", phase=phase)
     assert fence(bench).peek() == (LeaseState(outcome=outcome(3, "uid-2")), None)
@@ -157,7 +159,7 @@ def test_lease_held_by_finished_workflow_does_not_block(bench: Bench, world: Sim
     ],
     ids=["its outcome", "its act"],
 )
-def test_lease_containing_this_runs_state_but_another_holder_is_reported_as_lost(
+def test_run_reports_its_lease_as_lost_if_the_holder_changed_even_if_its_state_is_still_there(
     bench: Bench, world: Simulation, kept: LeaseState, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
@@ -227,7 +229,7 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     assert world.find("Lease", LEASE_NAME) is None
 
 
-def test_read_only_peek_returns_stored_state_and_no_conflict_for_own_or_unheld_lease(
+def test_peek_returns_the_stored_state_and_reports_no_conflict_if_the_lease_is_ours_or_free(
     bench: Bench, world: Simulation
 ) -> None:
     assert fence(bench).peek() == (LeaseState(), None)
@@ -267,7 +269,7 @@ def test_held_lease_counts_as_lost_when_one_of_its_annotations_cannot_be_parsed(
     ],
     ids=["its steps could not say", "its step has said", "another run's"],
 )
-def test_releasing_lease_records_run_result_only_if_no_step_of_this_run_recorded_one(
+def test_run_result_is_stored_when_the_lease_is_released_only_if_no_step_has_stored_one(
     bench: Bench, world: Simulation, known: LastRun, stored: tuple[int | None, str, dict[str, int]]
 ) -> None:
     holding(bench, LeaseState(outcome=known))

@@ -183,7 +183,7 @@ def test_truncated_or_corrupted_annotation_is_rejected(name: str) -> None:
             lease_state_of(lease(**{name: more}))
 
 
-def test_reboot_of_one_machine_recorded_as_both_completed_and_pending_is_rejected_as_duplicate() -> None:
+def test_lease_is_malformed_if_it_lists_both_a_completed_and_a_pending_reboot_for_one_machine() -> None:
     with pytest.raises(Malformed, match="capi-rollout/"):
         lease_state_of(lease(budget=json.dumps([ACT]), intent=json.dumps(acts(state="intended", run="run-2"))))
 

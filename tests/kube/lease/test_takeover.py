@@ -62,7 +62,7 @@ def test_run_waits_for_lease_held_by_another_run_and_acquires_it_when_that_run_e
 
 
 @pytest.mark.thorough
-def test_previous_holder_remediations_count_against_budget_after_takeover() -> None:
+def test_remediations_by_the_previous_lease_holder_count_against_the_new_runs_remediation_budget() -> None:
     bench = hung(maxRemediations="1")
     world = bench.simulation
     act = (
@@ -144,7 +144,7 @@ def fence(world: Simulation, bench: Bench) -> LeaseLock:
     return LeaseLock(world, world, bench.settings())
 
 
-def test_lease_with_this_runs_progress_but_another_holder_stays_lost_after_that_holder_ends() -> None:
+def test_run_that_lost_its_lease_does_not_reacquire_it_after_the_new_holder_ends() -> None:
     bench = Bench()
     world = bench.simulation
     progress = f'{{"run":"{UID}","step":"workers","memory":{{"started_at":"2026-01-05T00:00:00Z"}}}}'
@@ -159,7 +159,7 @@ def test_lease_with_this_runs_progress_but_another_holder_stays_lost_after_that_
     assert not later.held
 
 
-def test_lease_of_another_holder_without_our_state_is_not_lost() -> None:
+def test_restarted_pod_keeps_waiting_for_another_runs_lease_if_its_own_run_never_held_it() -> None:
     bench = Bench()
     world = bench.simulation
     held_by_another(world)

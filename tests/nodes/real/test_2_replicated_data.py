@@ -88,7 +88,7 @@ def caught_up(members: Servers) -> int:
     return sum(each.get("count") == str(MEGABYTES * 10) for each in members.answers("/v3/kv/range", query))
 
 
-def test_a_check_and_a_hook_keep_every_write(lab: Lab, store: Store) -> None:
+def test_rollout_with_a_health_check_and_a_rejoin_hook_loses_no_acknowledged_write(lab: Lab, store: Store) -> None:
     rules = [{"apiGroups": ["apps"], "resources": ["daemonsets"], "verbs": ["get", "list"]}]
     lab.management.secret("capi-rollout-kubeconfigs", {f"{lab.name}.{lab.name}": lab.account("checks", rules)})
     lab.management.secret("store-hook", {"kubeconfig": (lab.folder / "store-hook").read_text()})

@@ -62,7 +62,10 @@ def _controller(facts: Facts, deployment: Object) -> Controller:
 
 
 def _mismatch(facts: Facts, deployment: Object) -> str:
-    """Return why this controller ignores the runs, or "". Its flags are conclusive without access to its ConfigMap."""
+    """Return why this Argo workflow controller would ignore the runs, or "" if it would not.
+
+    If its command-line flags already restrict it to another namespace, its ConfigMap need not be readable.
+    """
     argo = facts.site.argo
     namespace = managed_namespace(deployment) or _controller(facts, deployment).namespace
     if namespace not in ("", argo.namespace):

@@ -18,9 +18,9 @@ PINNED = {
     *("onExit", "ttlStrategy", "podGC", "artifactGC"),
     *("retryStrategy", "templateDefaults", "automountServiceAccountToken"),
 }
-"""Workflow spec fields that this release's WorkflowTemplate sets explicitly.
+"""The Workflow spec fields that our WorkflowTemplate sets explicitly, so that Argo's `workflowDefaults` do not apply.
 
-Templates from earlier releases inherit them from Argo's `workflowDefaults`.
+A WorkflowTemplate exported by an earlier release still inherits them from `workflowDefaults`.
 """
 
 WITHOUT_EFFECT = {
@@ -73,9 +73,11 @@ def defaults(facts: Facts) -> Iterator[Row]:
 
 
 def _of_environment(controller: Controller) -> Iterator[Row]:
-    """Flag Argo controller environment variables that keep the report step from reading the Workflow's `status.nodes`.
+    """Flag the Argo controller's environment variables that make a Workflow's `status.nodes` unreadable for the report
+    step.
 
-    Argo can offload that field, and compresses it above 1 MiB.
+    One offloads that field from the Workflow. The other selects a compression other than gzip, which Argo applies above
+    1 MiB.
     """
     metadata = controller.deployment["metadata"]
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
@@ -124,9 +126,10 @@ def _of_spec(spec: Object) -> Iterator[Effect]:
 
 
 def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
-    """Flag an Argo default `parallelism` of 1.
+    """Report a problem if Argo's workflow defaults set `parallelism` to 1.
 
-    In enforce mode, hook pods and per-machine progress pods must run alongside the supervising step.
+    In enforce mode, the pods that run hooks and show each machine's progress must run at the same time as the pod that
+    supervises the rollout.
     """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
         if whole(spec, *path) == 1 and ROUNDS in _names(template, "spec", "templates"):
@@ -134,9 +137,9 @@ def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
 
 
 def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
-    """Flag default templates and arguments whose names clash with the WorkflowTemplate's.
+    """Flag templates and arguments in Argo's `workflowDefaults` that have the same name as one of ours.
 
-    Argo merges templates by name, and passes every argument to the exit handler's input of the same name.
+    Argo merges templates of the same name. It also passes each argument to the exit handler's input of the same name.
     """
     for name in sorted(_names(spec, "templates") & _names(template, "spec", "templates")):
         yield Mark.BAD, f"templates[{name}]", "is merged into the step of the same name"

@@ -145,7 +145,8 @@ def _never_begun(facts: Facts, run: Object) -> bool:
 def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
     """Return a message if the Cluster's Lease is held by a run that has stopped renewing it, else None.
 
-    A finished run is not reported, because the next run takes over its Lease, unless it ran in another namespace.
+    A finished run is not reported, because the next run takes over its Lease. A holder from another namespace is
+    reported even then.
     """
     holder, renewed = Holder.parse(text(lease, "spec", "holderIdentity")), instant(lease, "spec", "renewTime")
     if holder is None or renewed is None or facts.now - renewed <= SILENT:

@@ -79,10 +79,10 @@ def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
 
 
 def _parameters(template: Object) -> list[tuple[str, list[str]]]:
-    """Return the parameter names of the WorkflowTemplate's arguments and of each template's inputs, to detect a
-    template from another release.
+    """Return the parameter names in the WorkflowTemplate's arguments and in each template's inputs.
 
-    Only the `contract` parameter's value is included.
+    Comparing them detects a WorkflowTemplate from another release. Values are left out, except that of the parameter
+    named `contract`.
     """
     rows = [("arguments", items(template, "spec", "arguments", "parameters"))]
     rows += [(text(each, "name"), items(each, "inputs", "parameters")) for each in items(template, "spec", "templates")]

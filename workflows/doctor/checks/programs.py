@@ -56,7 +56,10 @@ def gates(facts: Facts) -> Iterator[Row]:
 
 
 def release(found: list[Object], image: str, served: str) -> Row:
-    """Check that the first Deployment in `found` is ready and runs a supported version of `image`."""
+    """Check that a controller is ready and has a supported version.
+
+    `found` holds the Deployments that run its `image`. Only the first one is checked.
+    """
     if not found:
         return unknown(f"served at {served}; no Deployment runs {image}, so its version is unknown")
     version = version_of(found[0], image)

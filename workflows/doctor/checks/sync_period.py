@@ -62,8 +62,9 @@ def _images(providers: Iterable[str]) -> list[str]:
 
 
 def _period(deployment: Object, image: str) -> timedelta:
-    """Return the controller's longest retry interval: its `--sync-period`, or the longest back-off if that is shorter
-    or the period is 0. Raises Malformed.
+    """Return the longest time that the controller waits before it retries. Raises Malformed.
+
+    This is its `--sync-period`, capped at the maximum retry back-off of 17 minutes. A period of 0 gives that maximum.
     """
     if not (value := option(deployment, "sync-period", image=image)):
         return DEFAULT_SYNC_PERIOD

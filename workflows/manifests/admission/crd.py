@@ -117,9 +117,9 @@ def _map(description: str, values: object) -> Manifest:
 
 
 def _overrides() -> Manifest:
-    """Return the schema of `status.overrides`.
+    """Return the schema of the RolloutPermit's `status.overrides`.
 
-    It rejects entries that would admit nothing, because operators write them by hand in an emergency.
+    Operators write overrides by hand in an emergency, so the schema rejects a malformed one that would have no effect.
     """
     override = _object(
         "Admits removals without a run.",

@@ -1,4 +1,7 @@
-"""Argo CD health checks for enforce mode. They only add to messages: a held rollout never blocks a sync wave."""
+"""Argo CD health checks for enforce mode.
+
+They add the gate's state to the health messages only, so a rollout that the gate holds never blocks a sync wave.
+"""
 
 import json
 from textwrap import indent
@@ -27,9 +30,10 @@ if #open > 0 then
 end
 return {status = "Healthy", message = message}
 """
-"""Lua health check for the RolloutPermit.
+"""The Argo CD health check for the RolloutPermit, in Lua.
 
-It is always Healthy, because the policy and bindings are in later sync waves.
+It always reports Healthy. Otherwise it would block the later sync waves that install the admission policy and its
+bindings.
 """
 
 _ADD_HINT = f"""\

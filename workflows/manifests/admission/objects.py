@@ -1,7 +1,8 @@
-"""Generation of the admission gate's objects (CRD, RolloutPermits, policies and bindings), in installation order.
+"""Generate the admission gate's objects (CRD, RolloutPermits, policies and bindings), in installation order.
 
-A binding without its RolloutPermit rejects every update of the cluster's Machines and MachineSets. So bindings are in
-the last sync wave of the gate, which Argo CD prunes first. All waves precede those of a cluster's overlay (-2 to 0).
+A binding without its RolloutPermit rejects every update of the cluster's Machines and MachineSets. So the bindings are
+in the gate's last sync wave: Argo CD applies them last and prunes them first. All of the gate's waves come before those
+of a cluster's own manifests (-2 to 0).
 """
 
 from guards.flags import read_parameters

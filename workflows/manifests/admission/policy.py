@@ -1,5 +1,6 @@
-"""The specs of the gate's ValidatingAdmissionPolicy and its bindings, which reject a controller's first write to remove
-a machine unless it has a permit.
+"""The specs of the gate's ValidatingAdmissionPolicy and its bindings.
+
+The policy rejects the write with which a controller begins to remove a machine, unless a permit allows that removal.
 """
 
 from collections import Counter
@@ -26,7 +27,10 @@ from workflows.manifests.metadata import Manifest
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 SPELLED_OUT = 20
-"""Number of clusters above which CEL expressions list only the exceptions instead of every cluster."""
+"""The number of clusters above which the policy's CEL expressions are shortened.
+
+Instead of naming most of the clusters, an expression then names the few that differ.
+"""
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 _REVISION = "machinedeployment.clusters.x-k8s.io/revision"
@@ -127,7 +131,8 @@ class GatedDelete:
     def expression(self, clusters: str) -> str:
         """Return CEL that matches the provider's DELETE of a Machine for a rollout or scale-down.
 
-        A teardown does not match, because the provider removes the hook first.
+        It matches only Machines with the provider's pre-terminate hook. A teardown does not match, because the provider
+        then removes that hook first.
         """
         clauses = [
             clusters,
@@ -148,7 +153,8 @@ def _provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -
 def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
     """Return a CEL expression that is true if the request's cluster is in `names`.
 
-    The policy matches only `clusters`, so a long list is written more briefly as "not one of the others".
+    `clusters` are all the clusters that the policy matches. If `names` is long and holds most of them, the expression
+    excludes the rest instead, which is shorter.
     """
     if len(names) > max(SPELLED_OUT, len(clusters) / 2):
         others = sorted(set(clusters) - set(names))
@@ -192,14 +198,14 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     deletes: Sequence[GatedDelete] = (),
     exempt: Sequence[str] = (),
 ) -> Manifest:
-    """Return the spec of the gate's ValidatingAdmissionPolicy for a namespace's clusters in enforce mode.
+    """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
 
-    While the RolloutPermit CRD is missing, the API server rejects whatever the policy's own selectors match, without
-    consulting those of a binding. So the policy's selectors name the clusters and honour the Namespace's opt-out label
-    themselves.
+    The policy's own selectors list the clusters and honour the Namespace's opt-out label. Selectors on the bindings are
+    not enough: if the RolloutPermit CRD is missing, the API server ignores them and rejects everything that the policy
+    matches.
 
-    `control_planes` maps a cluster to the kind of its control plane, if runs grant permits for that. `exempt` lists the
-    pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME.
+    `control_planes` maps each cluster whose control plane is gated to the kind of that control plane. `exempt` lists
+    the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME.
     """
     clusters = list(clusters)
     variables = _VARIABLES | {"startsUpdate": _starts_update(control_planes, clusters) if control_planes else "false"}
@@ -243,7 +249,7 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
 def binding_spec(namespace: str, cluster: str) -> Manifest:
     """Return the spec of one cluster's ValidatingAdmissionPolicyBinding.
 
-    It denies matching requests if the RolloutPermit is missing.
+    If the cluster's RolloutPermit is missing, the binding denies every request that the policy applies to.
     """
     return {
         "policyName": policy_name(namespace),

@@ -1,9 +1,8 @@
-"""The admission policies of `protect: true`, which reject deleting a pool that has machines, or scaling it down by more
-than the budget.
+"""The admission policies for `protect: true`. They reject deleting a pool that has machines, and scaling a pool down by
+more than the budget.
 
-A Scale object has no labels, so no selector can tie it to a cluster. The scale subresource therefore has its own
-policy, which lets the main policy keep narrow selectors. Both read the budget and the exempt pools from the metadata of
-the RolloutPermit.
+There are two policies. The main one selects a cluster's objects by label. The scale subresource needs its own, because
+a Scale object has no labels. Both read the budget and the exempt pools from the RolloutPermit's metadata.
 """
 
 import json
@@ -18,8 +17,9 @@ from workflows.manifests.admission import policy
 from workflows.manifests.metadata import Manifest
 
 BUDGET_LABEL = f"{MARK}protect"
-"""The label on a protected cluster's RolloutPermit that holds the number of machines a scale-down
-may remove at once.
+"""The RolloutPermit label whose value is the number of machines that one scale-down may remove.
+
+It is set for clusters with `protect: true`.
 """
 EXEMPT_ANNOTATION = f"{MARK}exempt"
 """The annotation on a protected cluster's RolloutPermit that lists its exempt pools, separated by commas."""
@@ -179,10 +179,11 @@ def binding_spec(namespace: str, cluster: str) -> Manifest:
 
 
 def scale_binding_spec(namespace: str) -> Manifest:
-    """Return the spec of the scale policy's single binding, which covers all protected clusters of a namespace.
+    """Return the spec of the binding for the admission policy that limits scale-downs.
 
-    It also matches clusters in watch mode, so it allows requests if no RolloutPermit is found. The gate holds the
-    machines of a cluster whose RolloutPermit is missing anyway.
+    One binding covers all protected clusters of a namespace. It also matches clusters in watch mode, which have no
+    RolloutPermit, so it allows a request if none is found. That is safe in enforce mode, where the gate blocks machine
+    removals if the RolloutPermit is missing.
     """
     selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}
     return {

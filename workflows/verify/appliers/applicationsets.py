@@ -26,8 +26,8 @@ CHANGING = ("kustomize", "directory", "plugin", "helm")
 def applications(item: Object, context: Context) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
-    Parts of the set that cannot be resolved offline are errors if they may change machines; otherwise they are noted in
-    the context.
+    Some parts of an ApplicationSet cannot be resolved offline. They are errors if they may change machines. Otherwise
+    they are only noted in `context.elsewhere`.
     """
     made = list(_made(item, context))
     if not any(each.judged for applier, _ in made for each in applier.objects):
@@ -69,11 +69,10 @@ def _generate(item: Object) -> str:
 
 
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
-    """Return a generated Application with a finding for each part of its ApplicationSet that cannot be resolved
-    offline.
+    """Add a finding to a generated Application for each part of its ApplicationSet that cannot be resolved offline.
 
-    None is added if the Application has no objects that `verify` checks. The findings are identical for each
-    Application of the set, so they are reported once.
+    Return the Application. Nothing is added if it has no objects that `verify` checks. All Applications of the set get
+    identical findings, so each is reported only once.
     """
     if any(each.judged for each in applier.objects):
         unread = [
@@ -92,7 +91,9 @@ def _sources(template: Node) -> Iterator[Keys]:
 
 
 def _open_options(template: Node) -> list[Options]:
-    """Return the rendering options of the template's sources that contain an unresolved value."""
+    """Return the options (`kustomize`, `helm` and so on) of an ApplicationSet's sources that still contain a `{{ }}`
+    placeholder.
+    """
     found = [
         ((*keys, key), node) for keys in _sources(template) for key in CHANGING if (node := template.at(*keys, key))
     ]
@@ -113,13 +114,16 @@ def _application(item: Object, template: Node) -> Object:
 
 
 def _template(template: Node, generator: Node) -> Node:
-    """Return the set's template, merged with the generator's own template if it has one."""
+    """Return the ApplicationSet's template, merged with the generator's own template if it has one."""
     own = next((each.at("template") for each in generator.entries().values() if each.at("template")), None)
     return _over(template, own) if own is not None else template
 
 
 def _over(below: Node, above: Node) -> Node:
-    """Merge `above` over `below`, ignoring empty values, which Argo CD's own commands write into templates."""
+    """Merge two YAML trees. Values in `above` override those in `below`, unless they are empty.
+
+    Empty values are ignored because Argo CD's own commands write them into templates.
+    """
     if not isinstance(above.value, dict) or not isinstance(below.value, dict):
         return above if above.value else below
     merged = {key: _over(below.value[key], node) if key in below.value else node for key, node in above.value.items()}
@@ -127,7 +131,11 @@ def _over(below: Node, above: Node) -> Node:
 
 
 def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
-    """Yield (path, template) for each folder that matches an unresolved source path, else ("", template)."""
+    """Expand an Application template whose source path has an unresolved variable.
+
+    Yield (folder, template with that path) for each folder that matches. If there is nothing to expand, yield ("",
+    template).
+    """
     for keys in _sources(template):
         path = template.text(*keys, "path")
         context.anywhere |= path.startswith("{{") and context.is_ours(template.text(*keys, "repoURL"))

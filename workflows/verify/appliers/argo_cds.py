@@ -1,7 +1,7 @@
-"""Find the Argo CD instances configured in a tree, and which instance applies a given object.
+"""Find the Argo CD instances that a repository configures, and which instance applies a given object.
 
-There is one instance per argocd-cm ConfigMap. Other settings (a patch of the ConfigMap, Helm values, the operator's
-resource) are attributed to the instance that is nearest in the tree.
+Each argocd-cm ConfigMap counts as one instance. Settings found elsewhere (a patch of that ConfigMap, Helm values, the
+Argo CD operator's resource) belong to the instance with the closest path.
 """
 
 import os
@@ -18,9 +18,9 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """The location of a manifest in the repository, as a set of related paths.
+    """The paths associated with a manifest, such as its own file and that of the Application that applies it.
 
-    It is used to find the nearest Argo CD instance's configuration.
+    They are compared with other paths to find the nearest Argo CD configuration in the repository.
     """
 
     def __init__(self, paths: Iterable[str]) -> None:
@@ -29,10 +29,10 @@ class Spot:
         self._names = {name for path in found for name in path.parts}
 
     def nearness(self, other: "Spot") -> tuple[int, int]:
-        """Return how close two repository locations are: the number of folders they share, then the number of path
-        components.
+        """Return how close two repository locations are, as (number of shared folders, number of shared names in their
+        paths).
 
-        The latter makes argocd/north count as near apps/north.yaml.
+        The second number makes argocd/north count as near apps/north.yaml, because both contain "north".
         """
         return len(self._folders & other._folders), len(self._names & other._names)
 
@@ -53,7 +53,7 @@ class ArgoCd:
 
     @property
     def files(self) -> set[str]:
-        """Return the files that contribute settings to the applied ConfigMap."""
+        """Return the files from which this Argo CD instance's `argocd-cm` ConfigMap is built."""
         return self.by.files if any(build.folders for build in self.by.builds) else {self.config.path}
 
 
@@ -85,7 +85,7 @@ class ArgoCds:
         return [*_best(self.known, fit)]
 
     def settings(self, one: ArgoCd | None, key: str) -> list[Node]:
-        """Return every definition of a setting for this instance, starting with its applied ConfigMap."""
+        """Return every definition of the setting `key` for the Argo CD instance `one`, those in its argocd-cm first."""
         if (one, key) not in self._found:
             if one is None:
                 found = settings_of(self._documents, key)

@@ -31,7 +31,7 @@ OVERLAID = (
     *("namespace", "namePrefix", "nameSuffix", "commonLabels", "commonAnnotations"),
     *("patches", "components", "replicas"),
 )
-"""Kustomize options that Argo CD writes into the kustomization under the same key.
+"""The fields of an Application's `source.kustomize` that Argo CD copies into the kustomization under the same name.
 
 `images` is omitted because it does not affect machines.
 """
@@ -41,9 +41,9 @@ _EITHER = re.compile(r"(\{[^{}]*\})")
 
 
 def application(item: Object, context: Context, sign: str = "") -> Applier:
-    """Render an Argo CD Application's sources, and return the objects that it applies with its destination.
+    """Render an Argo CD Application's sources, and return the resulting objects and their destination.
 
-    Sources outside the repository are noted in the context.
+    A source outside the repository is not rendered, but added to `context.elsewhere`.
     """
     spec = item.root.at("spec") or item.root
     builds = [build for source in _sources(spec) if (build := _build(item, source, spec, context)) is not None]
@@ -118,9 +118,10 @@ def _read(item: Object, source: Node, spec: Node, folder: str, context: Context)
 
 
 def _kind(source: Node, folder: str, context: Context) -> str:
-    """Return the source type as Argo CD detects it: from the source's options, else from the folder's content.
+    """Return the type of an Application source as Argo CD detects it: "kustomize", "helm" or "directory".
 
-    The caller reads plain files if the folder has no such kustomization or chart.
+    The source's options decide first, then the folder's content. If the folder lacks the kustomization or chart for
+    that type, the caller reads it as plain files.
     """
     for kind in ("kustomize", "helm", "directory"):
         if any(each.value for each in source.entries(kind).values()):
@@ -153,7 +154,8 @@ def _directory(item: Object, source: Node, folder: str, context: Context) -> Bui
 def _refused(path: str, context: Context) -> Iterator[Finding]:
     """Yield errors for a file that looks like a manifest but is invalid.
 
-    Argo CD fails on it and renders no templates.
+    Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
+    files.
     """
     found = [replace(each, level=Level.ERROR) for each in context.sources.problems.get(path, [])]
     for document in context.sources.documents(path) or []:

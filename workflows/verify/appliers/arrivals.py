@@ -1,8 +1,10 @@
-"""Traversal of the Applications, Flux Kustomizations and HelmReleases in a repository, from the top-level ones down to
-everything that they apply.
+"""Walk a repository's Argo CD Applications, Flux Kustomizations and HelmReleases.
 
-One file may reach several clusters, each with its own patches and ConfigMaps, and an Application may apply further
-Applications. Each occurrence (an Arrival) is therefore read separately, starting from those that nothing else applies.
+The walk starts at the top-level ones, which nothing else applies, and follows the child Applications and other objects
+that they apply.
+
+One file may be applied to several clusters, each with its own patches and ConfigMaps. Each such use (an Arrival) is
+therefore read separately.
 """
 
 import json
@@ -31,12 +33,14 @@ class Arrival:
     around: list[Object]
     """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
     home: str = ""
-    """For a top-level Application or Kustomization, the folder of the cluster that it belongs to, if the repository has
-    several clusters.
+    """The folder of the cluster to which this Application or Kustomization belongs.
+
+    It is set only for top-level ones, and only if the repository has several clusters.
     """
     start: str = ""
-    """For a top-level Application or Kustomization, the file or kustomization folder that a user applies manually to
-    create it.
+    """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
+
+    It is set only for top-level ones.
     """
 
     @property
@@ -49,7 +53,9 @@ class Arrival:
 
 
 Brought = list[tuple[Applier, list[Arrival]]]
-"""A list of Applications, Kustomizations or HelmReleases, each paired with the further ones that it applies."""
+"""A list of pairs: an Application, Kustomization or HelmRelease, and the child objects of those
+kinds that it applies.
+"""
 
 
 def is_applier(item: Object) -> bool:
@@ -57,10 +63,10 @@ def is_applier(item: Object) -> bool:
 
 
 def named(first: list[Applier], context: Context) -> list[Applier]:
-    """Return all the Applications, Flux Kustomizations and HelmReleases that the repository defines, each with the
-    objects that it applies.
+    """Return all Applications, Flux Kustomizations and HelmReleases in the repository, each with the objects that it
+    applies.
 
-    `first` holds the repository's objects as read directly, before any of those has patched them.
+    The search starts from `first`: the repository's objects as read from the files, before any Argo CD or Flux patches.
     """
     arrivals = [
         Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)
@@ -92,24 +98,29 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
 
 
 def _begins(first: Applier, item: Object) -> tuple[str, str]:
-    """Return the folder that holds a top-level Application or Kustomization, and the file or kustomization folder that
-    a user applies manually to create it.
+    """Return two paths for a top-level Application or Kustomization.
+
+    The first is the folder that holds it. The second is the file or kustomization folder that a user applies by hand to
+    create it.
     """
     return (first.folder, first.folder) if first.builds[0].folders else (os.path.dirname(item.path), item.path)
 
 
 class _Reader:
-    """A cache that renders each occurrence of an Application, Kustomization or HelmRelease only once."""
+    """A renderer of Applications, Kustomizations and HelmReleases.
+
+    It caches the result for each place where one is applied.
+    """
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._read: dict[tuple[int, int], tuple[Arrival, Brought, list[Elsewhere]]] = {}
 
     def read(self, arrival: Arrival) -> Brought:
-        """Render one Application, ApplicationSet, Kustomization or HelmRelease, and return each result with the further
-        ones that it applies.
+        """Render one Application, ApplicationSet, Kustomization or HelmRelease.
 
-        Raises TooMany if the repository has too many.
+        Return each result together with the nested objects of those kinds that it deploys. Raises TooMany if the
+        repository has too many of them.
         """
         key = id(arrival.item.root), id(arrival.around)
         if key not in self._read:

@@ -40,8 +40,9 @@ class Context:
     """The kustomize builder for Flux Kustomizations, which allows references to files anywhere in the repository."""
     charts: Charts
     known: list[Object]
-    """All the objects in the repository that may define a Flux or Argo CD source, or supply values to one as a
-    ConfigMap or Secret.
+    """All objects in the repository.
+
+    They are searched for Flux and Argo CD sources, and for ConfigMaps and Secrets that supply values.
     """
     folder: str
     """The folder being verified."""
@@ -58,10 +59,11 @@ class Context:
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
     def referred(self, entry: Node, by: Object, around: list[Object]) -> Object | None:
-        """Return the ConfigMap or Secret that an entry of `by` refers to, or None.
+        """Return the ConfigMap or Secret named by `entry`, such as a `valuesFrom` item of the Flux object `by`. None if
+        not found.
 
-        Objects in `around` are preferred, then the nearest file, because a multi-cluster tree has one of that name per
-        cluster.
+        A multi-cluster repository has one of that name per cluster. So prefer those in `around`, which are applied
+        together with `by`, and then the one in the nearest file.
         """
         named = self._named(around, entry) or self._named(self.known, entry)
         found = [item for item in named if item.namespace in ("", by.namespace)]
@@ -105,7 +107,8 @@ class Context:
     def is_ours(self, url: str) -> bool:
         """Return whether a source URL may refer to the repository being verified.
 
-        If none of its git remotes is known, any URL may, and the caller decides by whether the source's path exists.
+        If the repository's git remotes are unknown, return True for any URL. The caller then checks whether the
+        source's path exists.
         """
         return not url or "{{" in url or not self.remotes or address(url) in self.remotes
 
@@ -118,7 +121,10 @@ class Context:
         return Build(os.path.normpath(path), problems=[finding("build", item, at.place, text)])
 
     def values(self, by: Object, files: list[tuple[Node, str | None]], next: str, *, optional: bool) -> list[str]:
-        """Return the text of each Helm values file, given as (entry, path). Missing files are noted in `elsewhere`."""
+        """Return the text of each Helm values file. `files` pairs each file's YAML reference with its resolved path.
+
+        Missing files are added to `elsewhere`, the list of content that `verify` could not read.
+        """
         texts = []
         for entry, path in files:
             if path and (text := self.sources.text(path)) is not None:
@@ -128,7 +134,9 @@ class Context:
         return texts
 
     def there(self, components: Node, folder: str) -> Node:
-        """Return the kustomize components that exist."""
+        """Return the kustomize `components` list without the entries that have no kustomization, for
+        `ignoreMissingComponents`.
+        """
         found = [each for each in components.items() if self.kustomized(os.path.normpath(f"{folder}/{each.value}"))]
         return Node(found, components.place)
 
@@ -153,14 +161,20 @@ class Context:
 
 
 def _has_others(source: Object) -> bool:
-    """Return whether a Flux source pins a commit, follows another branch or includes other repositories."""
+    """Return whether a Flux source's content may differ from the checkout being verified.
+
+    It may if the source pins a revision, follows a non-default branch or includes other repositories.
+    """
     stays = any(source.root.at("spec", "ref", key) for key in ("tag", "semver", "commit", "name"))
     aside = source.name != OWN and source.root.text("spec", "ref", "branch") not in MOVING
     return stays or aside or bool(source.root.items("spec", "include"))
 
 
 def _nearness(one: str, other: str) -> tuple[int, int]:
-    """Return a proximity sort key: the number of shared folders, then the negated depth of the first file."""
+    """Return a sort key that is larger the closer file `one` is to file `other`.
+
+    The number of shared parent folders counts first. On a tie, a less deeply nested `one` is closer.
+    """
     above = set(PurePath(one).parents)
     return len(above.intersection(PurePath(other).parents)), -len(above)
 

@@ -151,9 +151,9 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
 
 
 def release(item: Object, around: list[Object], context: Context) -> Applier:
-    """Render a Flux HelmRelease and return it with the objects that it applies.
+    """Render a Flux HelmRelease, and return an Applier that holds the rendered objects.
 
-    A chart outside this repository is not rendered, but added to `context.elsewhere`.
+    If the chart is outside this repository, it is only recorded in `context.elsewhere`.
     """
     namespace = item.root.text("spec", "targetNamespace") or item.namespace
     chart = item.root.at("spec", "chart", "spec") or item.root.at("spec", "chartRef") or item.root

@@ -47,7 +47,10 @@ def _holds(seen: Any, operator: str, among: list[Any]) -> bool:
 
 
 def _generated(generator: Node, known: Values, context: Context) -> list[Values]:
-    """Return a generator's unfiltered entries. `known` holds the values of the preceding matrix generator."""
+    """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
+
+    Inside a matrix generator, `known` holds the parameters from the previous child generator.
+    """
     generator = generator.scalars(partial(filled, values=known))
     if (entries := generator.at("list")) is not None:
         return _listed(entries, context)
@@ -64,7 +67,10 @@ def _generated(generator: Node, known: Values, context: Context) -> list[Values]
 
 
 def _listed(entries: Node, context: Context) -> list[Values]:
-    """Return a list generator's `elements` and `elementsYaml`. The latter may come from another generator."""
+    """Return the parameter sets of an ApplicationSet's list generator, from `elements` and `elementsYaml`.
+
+    If `elementsYaml` has an unresolved variable, such as another generator's output, return one empty set.
+    """
     text = entries.at("elementsYaml")
     if text is not None and OPEN.search(str(text.value)):
         return [{}]

@@ -10,9 +10,9 @@ UPWARDS = 8
 
 
 class Places:
-    """A resolver from repository paths to local folders.
+    """Maps a path relative to the repository root, such as an Application's source path, to a local folder.
 
-    `top` is the repository root, if known; `remotes` are its URLs.
+    `top` is the repository root, if known; `remotes` are the repository's URLs.
     """
 
     def __init__(self, folder: str, paths: Iterable[str], top: str | None, remotes: Iterable[str]) -> None:
@@ -23,9 +23,7 @@ class Places:
         self._roots = [top, *above] if top else above
         self.remotes = {address(each) for each in remotes}
         self._at: dict[str, str] = {}
-        """Maps the real path of each non-empty folder under verification to the form of that path that the caller
-        passed.
-        """
+        """Maps each non-empty folder being verified from its real path to its path as the caller wrote it."""
         for at in {os.path.dirname(path) or "." for path in paths}:
             while (real := self._place(at)) not in self._at:
                 self._at[real] = at

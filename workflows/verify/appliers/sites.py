@@ -1,13 +1,13 @@
-"""Infer which management cluster each root is applied to.
+"""Infer which management cluster each top-level Argo CD Application or Flux Kustomization (a root) is applied to.
 
-A root is a top-level Argo CD Application or Flux Kustomization, which a user applies manually to an unstated cluster.
-Roots in different folders belong to different clusters. Roots in one folder share a cluster, unless they each define an
-object that a cluster has only once. In that case each file is assigned to the first cluster that has none of its
-objects.
+A user applies a root by hand, so the repository does not name its cluster. Roots in different folders are assumed to
+belong to different clusters, and roots in one folder to the same cluster.
 
-Duplicate machine pools do not imply separate clusters: a copied cluster folder with one pool left unrenamed is more
-common than two management clusters that share only a pool. Likewise, one file applied by two roots usually means a
-redundant root.
+The exception is roots that each define the same object, of a kind that a cluster has only once. Each of their files is
+then assigned to the first cluster that has none of its objects yet.
+
+A duplicate machine pool does not imply two clusters. More often, a cluster's folder was copied and one pool was not
+renamed. Likewise, if two roots apply the same file, one of them is usually redundant.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import APPLIERS, Key, Object
 
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
-"""Kinds whose objects are never defined twice for one cluster. Among ConfigMaps, this holds only for argocd-cm."""
+"""The kinds whose objects a repository defines only once per cluster. The only ConfigMap that counts is argocd-cm."""
 Brought = dict[tuple[str, Key], str]
 """Maps (destination cluster, object key) to the kustomization or file that defines the object."""
 
@@ -30,7 +30,9 @@ class Root:
     home: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
     start: str
-    """The file or kustomization folder that a user applies manually."""
+    """The file or kustomization folder that a user applies by hand to create this top-level Application or
+    Kustomization.
+    """
     appliers: list[Applier]
     """This top-level Argo CD Application or Flux Kustomization, and all those that it deploys
     directly or indirectly.
@@ -61,16 +63,18 @@ def sites(roots: list[Root]) -> dict[Root, str]:
 def _are_several(roots: list[Root]) -> bool:
     """Return whether the top-level Applications or Kustomizations belong to more than one management cluster.
 
-    They do if two share a name, or if those that deploy further Applications or Kustomizations are in several folders.
+    That is assumed if two of them have the same name. It is also assumed if they are in several folders, counting only
+    those that deploy child Applications or Kustomizations.
     """
     keys = {root.item.key for root in roots}
     return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Return a management cluster identifier for each manually applied file or kustomization in the folder `home`.
+    """Map each manually applied file or kustomization in the folder `home` to an ID for its inferred management
+    cluster.
 
-    The first cluster uses the folder's name, so that adding a cluster does not change its identifier.
+    The first cluster's ID is the folder's name, so that it stays the same when a second cluster is added.
     """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)
@@ -96,8 +100,9 @@ def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
 
 
 def _contradict(brought: list[Brought]) -> bool:
-    """Return whether two top-level Applications or Kustomizations define the same once-per-cluster object in different
-    places.
+    """Return whether two top-level Applications or Kustomizations cannot belong to the same management cluster.
+
+    That is so if they define, in different places, an object that a cluster has only once, such as argocd-cm.
     """
     seen: Brought = {}
     for each in brought:

@@ -32,8 +32,8 @@ class Variables:
         self.values: dict[str, str] = {}
         self.unknown: list[str] = []
         self.guessed: set[str] = set()
-        """Variables that are used in verified objects and may be overridden by a `substituteFrom` source that cannot be
-        read.
+        """The variables that verified objects use and whose value is uncertain, because an unreadable `substituteFrom`
+        source may set it.
         """
         self.broken: list[Node] = []
         """Strings with invalid variable syntax, on which Flux fails."""

@@ -25,10 +25,10 @@ def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> l
 
 
 def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
-    """Group the files that may be applied together, by folder.
+    """Split the files into groups that a user may apply together, keyed by folder.
 
-    All files form one group, except folders that duplicate another folder's object or that contain such folders. Those
-    are treated as separate installations.
+    Normally all files form one group. If two folders define the same object, they are taken for separate installations
+    and each gets its own group. The same goes for a folder that contains such folders.
     """
     parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
     below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)

@@ -29,7 +29,7 @@ class Build:
     files: set[str] = field(default_factory=set)
     """All files that the build reads."""
     partial: bool = False
-    """Whether further objects come from sources that verify does not read."""
+    """Whether the build may lack objects, because some come from sources that `verify` does not read."""
     prints: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _added: set[int] = field(default_factory=set, compare=False)
@@ -53,8 +53,10 @@ class Build:
         self.problems.append(finding("build", place.path, place, text, next=command))
 
     def misfit(self, place: Place, error: NoFit, text: str = "") -> None:
-        """Record a build error, unless it is about a missing object that may come from a source that `verify` does not
-        read.
+        """Record `error` as a build error.
+
+        An error about a missing object is ignored if the build includes sources that `verify` does not read, because
+        the object may be defined there.
         """
         if not (isinstance(error, Absent) and self.partial):
             self.stop(place, f"{text}{error}")

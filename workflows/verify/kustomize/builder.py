@@ -34,7 +34,8 @@ class Builder:
     def build(
         self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = ""
     ) -> Build:
-        """Build a folder's kustomization, or the kustomization `content` if given.
+        """Build the kustomization in `folder`. If `content` is given, use it instead of the folder's kustomization
+        file.
 
         `prints` is the shell command with which a user can reproduce the build.
         """
@@ -53,8 +54,9 @@ class Builder:
         return build
 
     def transformed(self, build: Build, content: Node) -> Build:
-        """Apply a kustomization's transformers to a build that did not come from kustomize, and
-        return the new build.
+        """Apply the transformers of the kustomization `content` to existing objects, such as a rendered Helm chart.
+
+        Return the result as a new Build.
         """
         made = replace(build, objects=list(build.objects), problems=list(build.problems))
         self._transform(build.folder, content, made)

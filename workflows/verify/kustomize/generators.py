@@ -15,7 +15,11 @@ EXEC = "config.kubernetes.io/function"
 KINDS = {"configMapGenerator": "ConfigMap", "secretGenerator": "Secret"}
 _VARIABLE = re.compile(r"^[ \t]*([\w.-]+)=([^\r\n]*)", re.MULTILINE)
 MOST = 50_000
-"""The maximum number of objects in one build. Each level that includes a base under two prefixes doubles the count."""
+"""The maximum number of objects in one kustomize build.
+
+The count can grow exponentially: it doubles with each nested overlay that includes its base twice, under two name
+prefixes.
+"""
 HASHED = "-<hash>"
 """A placeholder for the content hash that kustomize appends to a generated object's name."""
 
@@ -81,10 +85,9 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
 
 
 def appended(there: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
-    """Add the objects in `more` to the index `there`, and return each duplicate with a message that locates its first
-    definition.
+    """Add the objects in `more` to the index `there`, and return those that it already contained.
 
-    Raises TooMany.
+    Each duplicate comes with a message that gives the file and line of the first definition. Raises TooMany.
     """
     if len(there) + len(more) > MOST:
         raise TooMany(f"{MOST:,} objects in one build")

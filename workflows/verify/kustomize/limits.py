@@ -14,17 +14,21 @@ from workflows.yamls.located import Node
 CANNOT_FOLLOW = ("vars", "transformers")
 """Unsupported kustomization keys that may change any field of any object."""
 ADD_UNSEEN = ("helmCharts", "helmChartInflationGenerator")
-"""Kustomization keys that add objects that are in no file of the tree."""
+"""The kustomization keys that add objects from Helm charts, whose manifests are not in the repository's files."""
 CONFIGURED = {
     **{key: key for key in ("namePrefix", "nameSuffix", "namespace", "commonAnnotations", "replicas")},
     **dict.fromkeys(("commonLabels", "labels", "templateLabels"), "labels"),
 }
-"""Maps a key in a `configurations` file to the kustomization key that it extends to further fields.
+"""Maps each section of a kustomize `configurations` file to the kustomization key that it affects.
 
-Keys that cannot change a machine's fields are omitted: images and variable references.
+For example, a `namePrefix` section makes `namePrefix` change more fields. The sections for images and variable
+references are omitted, because they cannot change a machine's fields.
 """
 RENAMES = ("namePrefix", "nameSuffix")
-"""Kustomization keys that rename objects. With `nameReference`, they also change references to those objects."""
+"""The kustomization keys that rename objects.
+
+If kustomize's `nameReference` is configured, references to those objects are renamed too.
+"""
 
 
 def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> None:
@@ -51,7 +55,10 @@ def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> No
 
 
 def _targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
-    """Return the targets of a replacement, inline or from its file. Without any, return one that matches everything."""
+    """Return the `targets` of a kustomize `replacements` entry, which may be inline or in a file.
+
+    If it has none, return one target that matches every object.
+    """
     path = entry.text("path")
     documents = (sources.documents(os.path.normpath(f"{folder}/{path}")) if path else None) or [entry]
     entries = [each for document in documents for each in document.items() or [document]]
@@ -67,10 +74,10 @@ def _is_target(target: Node, item: Object) -> bool:
 
 
 def configured(sources: Sources, folder: str, content: Node, build: Build) -> list[str]:
-    """Return the kustomization's keys, such as `namePrefix`, that a `configurations` file extends to further object
-    fields.
+    """Return the kustomization's keys, such as `namePrefix`, whose effect is customized by a `configurations` file.
 
-    The `configurations` files of its bases count too.
+    Such a file makes the key change additional fields. The `configurations` files of the kustomization's bases count
+    too.
     """
     own = {at: each for at in build.folders if (each := sources.kustomization(at))} | {folder: content}
     files = [os.path.normpath(f"{at}/{entry.value}") for at in own for entry in own[at].items("configurations")]

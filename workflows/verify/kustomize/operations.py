@@ -73,9 +73,9 @@ def _index(node: Node, key: str, more: int = 0) -> int:
 
 
 def _set(node: Node, path: list[str], value: Node | None, *, add: bool = False) -> Node:
-    """Return a copy of the node with the value set at the path, or removed if it is None.
+    """Return a copy of the YAML node with `value` set at `path`. If `value` is None, remove the entry at `path`.
 
-    As in evanphx/json-patch, `replace` also works on an absent key.
+    As in evanphx/json-patch, the JSON patch operation `replace` also works on a key that does not exist.
     """
     key, *rest = path
     if isinstance(node.value, list):

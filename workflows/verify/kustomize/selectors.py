@@ -35,8 +35,9 @@ _REPEATED = re.compile(r"[*+{]")
 
 
 def effective(item: Object, namespace: str) -> str:
-    """Return the namespace by which kustomize identifies the object: `default` if empty, a placeholder if
-    cluster-scoped.
+    """Return the namespace by which kustomize identifies the object.
+
+    An empty `namespace` becomes `default`. A cluster-scoped object gets a fixed placeholder.
     """
     return "_non_namespaceable_" if (item.group, item.kind) in CLUSTER_SCOPED else namespace or "default"
 

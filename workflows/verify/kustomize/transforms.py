@@ -43,10 +43,10 @@ def _identity(item: Object, namespace: str, name: str) -> Identity:
 def patched(
     items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, texts: bool = False
 ) -> list[Object]:
-    """Apply a patch and return all objects, without those that `$patch: delete` removes. Raises NoFit.
+    """Apply a patch and return all objects, except those that `$patch: delete` removes. Raises NoFit.
 
-    If `texts` is true, the patch's labels and annotations, including null, are first converted to strings, as kustomize
-    does with a target.
+    For a patch with a target, kustomize first converts the patch's label and annotation values to strings, even null.
+    `texts=True` does this without a target too.
     """
     if isinstance(patch.value, list):
         return _operated(items, target, patch)
@@ -119,8 +119,9 @@ def _merged(item: Object, patch: Node, options: Node | None) -> Object | None:
 
 
 def _without_identity(patch: Node, kept: tuple[str, ...]) -> Node:
-    """Remove the patch's apiVersion, kind, namespace and name, which only select its target, unless `kept` allows a
-    change.
+    """Return the patch without its apiVersion, kind, namespace and name, which only select the object to patch.
+
+    The kind stays if `kept` contains `allowKindChange`, and the name if it contains `allowNameChange`.
     """
     fixed = {"apiVersion"} | (set() if "allowKindChange" in kept else {"kind"})
     content = {key: node for key, node in patch.value.items() if key not in fixed}

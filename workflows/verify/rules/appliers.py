@@ -26,7 +26,10 @@ OTHERS = frozenset(
         ("fluxcd.controlplane.io", "ResourceSet"),
     }
 )
-"""Kinds of k3s, Fleet and the Flux operator that deploy other objects, which `verify` does not read."""
+"""The (group, kind) of the k3s, Fleet and Flux operator resources that deploy manifests.
+
+`verify` does not read the manifests that they deploy.
+"""
 OURS = "capi-rollout"
 """A substring of the name of every orchestrator object, in particular its Roles."""
 
@@ -56,9 +59,9 @@ def unread(tree: Tree) -> Iterator[Finding]:
 
 
 def elsewhere(tree: Tree) -> Iterator[Finding]:
-    """Yield warnings for manifests that are applied from outside the repository.
+    """Yield warnings about manifests that Argo CD or Flux applies from outside this repository.
 
-    There is one warning per applying kind, such as HelmRelease, to avoid hundreds.
+    To avoid hundreds of warnings, they are grouped by kind: for example, one warning covers all HelmReleases.
     """
     others = [Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS]
     for kind, several in grouped((each.by.kind, each) for each in (*tree.elsewhere, *others)).items():
@@ -84,9 +87,10 @@ def unlisted(tree: Tree) -> Iterator[Finding]:
 
 
 def ignored(tree: Tree) -> Iterator[Finding]:
-    """Yield an error for each build that needs git-ignored files.
+    """Yield an error for each build that needs a file that git ignores, because no other clone could build it.
 
-    Exceptions are chart files, which are fetched, and the secret inputs of a manually applied build.
+    Helm chart files may be ignored, because they are fetched. So may the secret input files of a build that is applied
+    by hand.
     """
     if not tree.in_git(tree.folder):
         return

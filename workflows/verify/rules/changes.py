@@ -1,4 +1,4 @@
-"""Detect changes to immutable templates by comparing the tree with an earlier commit."""
+"""Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit."""
 
 from collections.abc import Iterator
 
@@ -22,10 +22,10 @@ IN_PLACE = {
     "Metal3MachineTemplate": ("spec.nodeReuse", "spec.template.spec.automatedCleaningMode"),
     DATA: ("spec.clusterName", "spec.templateReference"),
 }
-"""The template fields, besides metadata, that the infrastructure provider allows to change in place, by kind.
+"""The fields of an infrastructure template that may be edited in place, by kind. Metadata may always be edited.
 
-Metal3's controller copies both machine template fields to existing machines, and nodeReuse lets it roll out without a
-spare machine.
+Metal3's controller copies the two Metal3MachineTemplate fields to existing machines. `nodeReuse` lets it roll out
+without a spare machine.
 """
 
 
@@ -60,11 +60,11 @@ def diff(since: str, place: Place) -> str:
 
 
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Yield the (new, old) versions of each object that exists in both the current and the earlier tree.
+    """Yield the (new, old) versions of each object that exists both now and in the earlier commit.
 
-    Objects are matched by their file and by the Application or Kustomization that applies them, or by name if they have
-    moved. Objects with the same name in two installations are not compared. Making a namespace explicit does not create
-    a different object.
+    Two objects match if they have the same file and the same applying Application or Kustomization. An object that has
+    moved is matched by name. Objects of separate installations are not matched merely because they share a name.
+    Spelling out an object's namespace does not make it a different object.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}

@@ -1,8 +1,10 @@
 """Determine which pools of a ClusterClass-based Cluster a commit rolls out.
 
-Cluster API copies a class's templates for each pool, and makes a new copy whenever their spec differs, even after an
-in-place change. Renaming a template without changing it starts no rollout. A new version rolls out one pool at a time,
-unless the Cluster allows more (reconcileReferencedTemplate, computeMachineDeploymentVersion).
+Cluster API gives each pool its own copy of the class's templates. It makes a new copy whenever a template's spec
+changes, even if the template was edited in place. Renaming a template without changing it starts no rollout.
+
+A new Kubernetes version rolls out one pool at a time, unless the Cluster allows more. See reconcileReferencedTemplate
+and computeMachineDeploymentVersion in Cluster API.
 """
 
 from collections.abc import Iterator
@@ -36,8 +38,9 @@ class Seen:
         return pool.at("failureDomain") or (of_class and of_class.at("failureDomain")) or Node(None, pool.place)
 
     def template(self, pool: Node, part: str) -> tuple[Reference | None, Object | None]:
-        """Return the ClusterClass's template reference for a pool and the template itself, each None if not in the
-        tree.
+        """Return the ClusterClass's reference to a pool's template, and the template itself.
+
+        Either is None if it is not found in the repository.
         """
         found = topology.class_of(self.tree, self.applier, self.cluster)
         reference = templates_of(found).get((pool.text("class"), part)) if found else None
@@ -45,7 +48,7 @@ class Seen:
 
 
 def rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, Place]]:
-    """Yield each pool that the change rolls out, with the location of the cause."""
+    """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
     earlier = {pool.text("name"): pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0"}
     for pool in topology.pools_of(now.cluster):
         old = earlier.get(pool.text("name"))
@@ -68,9 +71,9 @@ def _reasons(now: Seen, pool: Node, was: Seen, old: Node) -> Iterator[Place]:
 def _other_template(
     reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
 ) -> Iterator[Place]:
-    """Yield the file and line of a change to a pool's ClusterClass template that causes a rollout.
+    """Yield the file and line at which a pool's ClusterClass template changed, if that change causes a rollout.
 
-    If the template itself is not in the repository, a changed template name counts as such a change.
+    If the template is not in the repository, assume a rollout whenever the class refers to it by a new name.
     """
     if reference is None or old_reference is None:
         return

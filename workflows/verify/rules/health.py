@@ -1,7 +1,8 @@
-"""Detect a sync deadlock: the control plane waits for MachineDeployments that wait for it in a minor upgrade.
+"""Detect a GitOps sync that deadlocks in a Kubernetes minor upgrade.
 
-Argo CD applies the next wave when the current one is healthy, and its built-in check requires a MachineDeployment to be
-Running. Flux waits if `wait` or `healthChecks` is set.
+The sync waits for healthy MachineDeployments before it applies the control plane, but they wait for the control plane's
+upgrade. Argo CD applies the next wave only when the current one is healthy, and its built-in check requires a
+MachineDeployment to be Running. Flux waits if `wait` or `healthChecks` is set.
 """
 
 from collections.abc import Iterator

@@ -11,7 +11,7 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""The sentinel key under which irrelevant objects are put when objects are grouped by cluster or control-plane name."""
+"""A dummy key for grouping objects by cluster or control-plane name. It collects the objects of all other kinds."""
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:

@@ -87,9 +87,10 @@ def _secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Ite
 
 
 def _encrypt(item: Object, place: Place) -> str:
-    """Return the command that encrypts the Secret's file.
+    """Return the shell command with which a user can encrypt the Secret's file.
 
-    sops cannot encrypt a file twice, so in a sops file the plaintext is removed in an editor and added again with sops.
+    sops cannot encrypt a file twice. If the file is already a sops file, the command opens an editor to remove the
+    plaintext, and then sops to add it again.
     """
     file = shell.path(item.path)
     if item.root.at("sops"):
@@ -125,7 +126,7 @@ def _is_secret(key: str, text: str, for_argo_cd: str) -> bool:
 
 
 def is_closed(text: str) -> bool:
-    """Return whether the text is safe in git: empty, a placeholder, encrypted or public."""
+    """Return whether a value is safe to commit: empty, a placeholder, encrypted, or a certificate or public key."""
     known = ELSEWHERE.fullmatch(text.strip()) or ENCRYPTED.match(text) or PUBLIC.fullmatch(text)
     return not text.strip() or known is not None
 

@@ -22,7 +22,7 @@ KEPT = {
     True: ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
     False: ("argocd.argoproj.io/sync-options", "Prune=false"),
 }
-"""The annotation and value that exempt an object from pruning, for Flux (True) and for Argo CD (False)."""
+"""The annotation and value that exempt an object from pruning. The key is True for Flux and False for Argo CD."""
 DELETED = "and prunes: that deletes all its machines at once"
 OWNED = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
 
@@ -35,9 +35,10 @@ def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
-    """Yield each Cluster or pool that the earlier tree applied and the current one does not.
+    """Yield each Cluster or pool that GitOps applied before the change (`before`) but no longer applies (`tree`).
 
-    Each item is (former Applier, dropped object, current version of the Application or Kustomization that applied it).
+    Each item has three parts: the Application or Kustomization that used to apply the object, the object itself, and
+    the current manifest of that Application or Kustomization.
     """
     by = {each.identity: each.by for each in tree.appliers if each.by and each.by.kind in PRUNES}
     broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
@@ -63,9 +64,10 @@ def has_machines(item: Object) -> bool:
 
 
 def deletes(by: Object, item: Object) -> bool:
-    """Return whether pruning deletes the object.
+    """Return whether the Application or Kustomization `by` deletes `item` once it is removed from git.
 
-    A Cluster owns its pools; Flux prunes owned objects, Argo CD does not.
+    Pruning must be enabled. Even then Argo CD keeps a pool, because its Cluster owns it. Flux also prunes owned
+    objects.
     """
     return _prunes(by, item) and (by.kind == "Kustomization" or item.is_a(CLUSTER))
 

@@ -16,7 +16,7 @@ GROUP = "metal.sidero.dev"
 @dataclass(frozen=True, slots=True)
 class SideroPool:
     owner: Object
-    """The TalosControlPlane or TalosConfigTemplate that holds `spec`."""
+    """The TalosControlPlane or TalosConfigTemplate that contains the pool's Talos configuration (`spec`)."""
     spec: Node
     server_class: Object | None
     """The ServerClass from which the pool takes its servers. None if it is not in the repository."""

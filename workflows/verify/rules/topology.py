@@ -1,7 +1,7 @@
-"""Derive the pools of a ClusterClass-based Cluster and their rollout settings from the Cluster, class and templates.
+"""Derive the pools of a ClusterClass-based Cluster, with their rollout settings, from the Cluster and its class.
 
-The Cluster's settings override those of its class, with each `rollout` and each health check replaced as a whole
-(Cluster API's topology controller, computeMachineDeployment).
+The class's templates are read too. The Cluster's settings override the class's. A `rollout` block or a health check is
+overridden as a whole, not field by field. Source: computeMachineDeployment in Cluster API's topology controller.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,9 @@ from workflows.yamls.located import Node, written
 TOPOLOGY = ("spec", "topology")
 POOLS = ("workers", "machineDeployments")
 NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
-"""A valid placeholder strategy for when the tree does not determine one, so that the size can still be checked."""
+"""A valid rollout strategy to assume if the manifests do not determine one, so that the pool's size can still be
+checked.
+"""
 HEALTH = ("healthCheck", "machineHealthCheck")
 ON = ("enabled", "enable")
 """The names of the key that enables a health check in a Cluster's topology: in v1beta2, then in v1beta1."""
@@ -49,7 +51,9 @@ def there(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
 
 
 def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the Cluster's control-plane and bootstrap templates that are in the tree."""
+    """Yield the control-plane and bootstrap templates that the Cluster's ClusterClass gives it, if they are in the
+    repository.
+    """
     found = class_of(tree, applier, cluster)
     used = {("", "controlPlane"), *((pool.text("class"), "bootstrap") for pool in pools_of(cluster))}
     for which, reference in templates_of(found).items() if found else ():
@@ -121,9 +125,9 @@ def _nested(path: tuple[str, ...], content: Node) -> Node:
 
 
 def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the MachineHealthChecks that a Cluster's topology describes.
+    """Yield the MachineHealthChecks that Cluster API would create for a Cluster that uses a ClusterClass.
 
-    The control plane has one only if its ClusterClass sets `machineInfrastructure`.
+    The control plane gets one only if the ClusterClass sets `machineInfrastructure`.
     """
     found = class_of(tree, applier, cluster)
     parts: list[tuple[str, Node | None, Node | None]] = [
@@ -158,7 +162,11 @@ def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
 
 
 def _made(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
-    """Return a synthetic object for a part of the Cluster's topology, keeping the source locations in `spec`."""
+    """Return a stand-in for an object that Cluster API creates from the Cluster's topology, such as a
+    MachineDeployment.
+
+    The values in `spec` keep their files and lines.
+    """
     metadata = {"name": f"{cluster.name}-{name}", "namespace": cluster.namespace}
     head = written({"apiVersion": version, "kind": kind.name, "metadata": metadata}, spec.place)
     return Object(Node({**head.value, "spec": spec}, spec.place))

@@ -6,9 +6,10 @@ from guards.core.verdict import Finding, Verdict
 from guards.shared.hooks import parse_hooks
 
 MOST_PODS = 10
-"""The most pods that one machine's replacement needs, excluding hooks but including a wait.
+"""The maximum number of Workflow pods that run for one machine's replacement. It includes the pods for one wait, but
+not those of hooks.
 
-Progress estimates use it, so that they never overstate progress.
+Progress estimates assume this maximum, so that they never overstate progress.
 """
 
 
@@ -19,10 +20,10 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 
 
 def progress(poll: Poll) -> tuple[int, int]:
-    """Return the step's contribution to the Workflow's progress, as (done, total).
+    """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    If the Workflow shows separate steps for each machine, this estimates the pods yet to run. Otherwise it counts
-    machines.
+    Normally they count machines. If the Workflow has separate steps for each machine, the total is an estimate of the
+    pods that have yet to run.
     """
     through, total = _machines(poll)
     if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):

@@ -21,7 +21,7 @@ class Observed:
     pool: str | None
     reason: str = ""
     created: datetime | None = None
-    """The creation time. Like `ready`, it is set only for a new Machine that is Ready."""
+    """The Machine's creation time. This field and `ready` are set only for a new Machine that is Ready."""
     ready: datetime | None = None
 
 
@@ -55,9 +55,9 @@ def _observed(machine: Machine, state: State, poll: Poll) -> Observed:
 
 
 def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:
-    """Yield the machine events between two polls, removals before arrivals so that a reader can pair them.
+    """Yield an event for each change to a machine between two polls. `before` is None at the first poll.
 
-    `before` is None at the first poll.
+    Removed machines come before new ones, so that each new machine can be matched with the one that it replaces.
     """
     if before is None:
         yield Started(at)

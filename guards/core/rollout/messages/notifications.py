@@ -91,7 +91,8 @@ def _held(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 
 
 def waiting(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[Message]:
-    """Yield urgent notifications for a workers' budget violation, overdue waits, a pause or a stall.
+    """Yield urgent notifications if the workers exceed their budget, a wait has lasted too long, or the rollout is
+    paused or stalled.
 
     A pause or stall is notified once, and again only after further progress.
     """
@@ -123,9 +124,10 @@ def _overdue(poll: Poll) -> Iterator[Message]:
 
 
 def _way_out(poll: Poll, wait: Wait) -> str:
-    """Return the command with which an operator can skip this wait.
+    """Return the command with which an operator can stop the run from waiting for `wait`.
 
-    It permits the blocked machine's removal or, after the last machine, deletes its replacement record.
+    The command opens the gate for the blocked machine. If no machine is left to remove, it deletes the record of the
+    unfinished replacement.
     """
     held = (m for turn in plan(poll) if wait in turn.waits for removal in turn.removals for m in removal.machines)
     if machine := next(held, None):

@@ -33,7 +33,10 @@ def describe_rollout(poll: Poll) -> str:
 
 
 def _ungated(poll: Poll) -> list[str]:
-    """Return a warning for worker pools that do not wait for storage: Cluster API continues once a Node is Ready."""
+    """Return a warning that names the worker pools whose rollout does not wait for storage to recover.
+
+    In such a pool, Cluster API removes the next machine as soon as the new Node is Ready.
+    """
     checked = {check.pool for check in decode(poll.parameters.checks)}
     workers = (pool for pool in poll.pools if pool.scope is Scope.WORKERS and not pool.gated)
     open_pools = [pool.name for pool in workers if checked.isdisjoint(("", pool_key(pool.scope, pool.name)))]
@@ -43,8 +46,9 @@ def _ungated(poll: Poll) -> list[str]:
 
 
 def no_workers(poll: Poll) -> list[str]:
-    """Return a remark if the run covers all scopes but there are no MachineDeployments, so that
-    this is not overlooked.
+    """Return the note "no MachineDeployments" if the run should include workers (scope `all`) but the Cluster has none.
+
+    This keeps the operator from overlooking that they are missing.
     """
     empty = poll.parameters.scope is Scope.ALL and not poll.snapshot.pools_of(Scope.WORKERS)
     return ["no MachineDeployments"] if empty else []

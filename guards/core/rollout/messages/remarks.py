@@ -31,7 +31,7 @@ def remarks(poll: Poll) -> Iterator[Finding]:
 
 
 def _explained(poll: Poll) -> Iterator[Finding]:
-    """Yield why machines that are down do not violate the budget.
+    """Yield a note when machines are down but do not count as a budget violation.
 
     Either a starting control-plane machine overlaps with a deleting one (G3), or the cluster is unreachable (G4).
     """
@@ -90,7 +90,10 @@ def _paused(poll: Poll) -> Iterator[Finding]:
 
 
 def _foreign(poll: Poll) -> Iterator[Finding]:
-    """Yield G6 findings: machines with the Cluster's labels that no pool owns, and pools with surplus machines."""
+    """Yield informational findings (rule G6) for orphaned machines, and for pools with more machines than replicas.
+
+    An orphaned machine has the Cluster's labels, but no pool owns it.
+    """
     for scope in poll.scopes:
         for machine in poll.snapshot.machines_of(scope):
             if machine.foreign:
@@ -104,9 +107,9 @@ def _foreign(poll: Poll) -> Iterator[Finding]:
 
 
 def _required_conditions(poll: Poll) -> Iterator[Finding]:
-    """Yield the machines that are Ready but lack a required condition, in every scope that the run reads.
+    """Yield a finding that names the machines that are Ready but lack a required condition.
 
-    In enforce mode, the control plane also holds a workers-only run.
+    In enforce mode, control-plane machines are reported even in a workers-only run, because they block it too.
     """
     for scope in filter(poll.parameters.reads, SCOPES):
         unavailable = [m for m in poll.snapshot.machines_of(scope) if unmet_conditions(m)]

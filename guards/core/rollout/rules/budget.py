@@ -62,9 +62,10 @@ def over_budget(counts: Counts, poll: Poll) -> Iterator[Finding]:
 
 
 def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
-    """Yield the label of each budget with more missing replicas than allowed.
+    """Yield the name of each unavailability budget that has more missing replicas than it allows.
 
-    Replicas explained by an allowed control-plane overlap (G3), an outage (G4) or scaling do not count.
+    A replica is not counted if it is missing because of scaling or a connectivity outage (rule G4). Nor is a
+    control-plane machine that is allowed to finish starting while the next one is deleted (rule G3).
     """
     for counts in filter(None, (*budgets(poll), other_budget(poll))):
         if counts.unexplained_slots > counts.allowed:
@@ -74,11 +75,15 @@ def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
 EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
 """The condition of rule G5: more replicas are missing or unavailable than the budget allows.
 
-It must persist, because a gap of seconds between the old and the new machine is normal.
+It counts only after several polls in a row, because a gap of a few seconds between the old and the new machine is
+normal.
 """
 
 SUSTAINED_VIOLATIONS = (EMPTY_SLOTS,)
-"""The budget violations that must persist over several polls. A streak is tracked only for those listed here."""
+"""The budget violations that count only after several polls in a row.
+
+Such a violation must be listed here, or its consecutive polls are not counted.
+"""
 
 
 def _are(machines: tuple[Machine, ...], what: str) -> str:

@@ -1,4 +1,4 @@
-"""Count the deleting and the not Ready machines of each unavailability budget."""
+"""Count the machines that use up each unavailability budget, because they are being deleted or are not Ready."""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -31,7 +31,10 @@ class Counts:
     """The machines whose Ready condition is not True, including deleting and orphaned ones."""
     deleting: tuple[Machine, ...]
     handover: Machine | None
-    """G3: the new control-plane machine that is still starting while the next one is already deleting."""
+    """The new control-plane machine that is still starting while the next old one is already deleting, or None.
+
+    Rule G3 tolerates this overlap for a short time.
+    """
     explained_by_outage: tuple[Machine, ...]
     """The machines that were last seen available and are not Ready only because of a connectivity outage (G4)."""
 
@@ -46,19 +49,21 @@ class Counts:
 
     @property
     def explained(self) -> int:
-        """Return how many not Ready machines do not count against the budget.
+        """Return how many machines are not Ready for an accepted reason, and so do not count against the budget.
 
-        These are explained by an allowed overlap of a starting and a deleting control-plane machine (G3), an outage
-        (G4) or scaling.
+        The reasons are scaling, a connectivity outage (rule G4), and a new control-plane machine that is still starting
+        while the next one is deleted (rule G3).
         """
         return len(self._excused())
 
     @property
     def unexplained_slots(self) -> int:
-        """Return how many missing replicas count against the budget.
+        """Return how many missing replicas count against the unavailability budget.
 
-        Those explained by an allowed control-plane overlap (G3), an outage (G4) or scaling do not. A deleting surplus
-        machine occupies no replica, so it explains none.
+        A replica is not counted if it is missing because of scaling or a connectivity outage (rule G4). Nor is a
+        control-plane machine that is allowed to finish starting while the next one is deleted (rule G3).
+
+        A surplus machine that is being deleted fills no replica, so it is not subtracted from the count.
         """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
@@ -88,9 +93,11 @@ def _budgets(poll: Poll) -> tuple[Counts, ...]:
 
 
 def other_budget(poll: Poll) -> Counts | None:
-    """Return the counts of the scope that this run does not cover, or None if its pools were not read.
+    """Return the budget counts of the machines that this run does not roll out, such as the workers in a
+    control-plane-only run.
 
-    No other run supervises that scope meanwhile, because this run holds the mutex.
+    Return None if their pools were not read. No other run supervises those machines meanwhile, because this run holds
+    the cluster's mutex.
     """
     return poll.once(_other_budget)
 
@@ -122,7 +129,10 @@ def _count(label: str, scopes: tuple[Scope, ...], poll: Poll) -> Counts:
 
 
 def spare(poll: Poll) -> frozenset[str]:
-    """Enforce mode: return the UIDs of a rolling pool's surplus workers that have no host or are still starting."""
+    """Return the UIDs of workers beyond a rolling pool's `replicas` that have no host or are still starting.
+
+    Empty in watch mode.
+    """
     return poll.once(_spare) if poll.parameters.enforce else frozenset()
 
 
@@ -143,7 +153,7 @@ def _was_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _scaling(pool: Pool, poll: Poll) -> tuple[Machine, ...]:
-    """Return the pool's deleting or not yet Ready machines that a change of `replicas` accounts for."""
+    """Return the pool's machines that are deleting because of a scale-down, or not yet Ready because of a scale-up."""
     machines, pin = poll.snapshot.machines_in(pool), poll.memory.pinned.get(pool.uid)
     size = 0 if pool.deleting else filled(pin) if pin else pool.replicas
     # An autoscaler may reverse a change before it is complete, so an idle pool can have both kinds at once.
@@ -165,7 +175,10 @@ def _uncreated(pool: Pool, poll: Poll) -> int:
 
 
 def handover_ends_in(counts: Counts, poll: Poll) -> timedelta | None:
-    """Return how much longer a starting and a deleting control-plane machine may overlap (G3), or None if none do."""
+    """Return how much longer one control-plane machine may be starting while another is deleting (rule G3).
+
+    Return None if there is no such overlap.
+    """
     if counts.handover is None or poll.memory.handover is None:
         return None
     return max(timedelta(0), ends_in(poll.memory.handover, poll))

@@ -22,8 +22,10 @@ def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
 
 
 def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Mark an exempt control plane, which workers still wait for, or drop an exempt
-    MachineDeployment and its machines.
+    """Return the snapshot adjusted for a pool that is exempt from the gate.
+
+    An exempt MachineDeployment is dropped, along with its machines. An exempt control plane stays and is only flagged
+    as exempt, because the workers still wait for it.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
@@ -36,10 +38,11 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
 
 
 def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Flag a worker pool's unsupported strategy, or treat an OnDelete pool's machines as up to date.
+    """Return the snapshot, adjusted for a worker pool whose rollout strategy is unsupported or OnDelete.
 
-    An operator replaces the machines of an OnDelete pool. They still count against the budget, and their replacements
-    are tracked.
+    For an unsupported strategy, `wrong_strategy` is set to the reason. The machines of an OnDelete pool are treated as
+    up to date, because an operator replaces them. They still count against the budget, and their replacements are
+    tracked.
     """
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(each.text for each in strategy_of(pool))

@@ -1,4 +1,4 @@
-"""The effect of hooks on a step: it has work while a hook is due, and fails if a hook fails or cannot run."""
+"""The effect of hooks on a step: it keeps running while a hook is due, and fails if a hook fails or cannot run."""
 
 from collections.abc import Iterator
 
@@ -24,7 +24,7 @@ def due_hooks(poll: Poll, step: Scope) -> Iterator[str]:
 
 
 def has_failed_hook(poll: Poll) -> bool:
-    """Return whether a hook failed for one of the most recent machine replacements, even one that has since ended."""
+    """Return whether a hook failed during one of the latest machine replacements, finished or not."""
     latest = {each.number for each in poll.memory.rounds}
     return any(run.failure and run.round in latest for run in poll.memory.workflow.display.hooks)
 

@@ -1,4 +1,4 @@
-"""Refuse a run after an earlier one has failed for the same specs."""
+"""Refuse a run if an earlier run failed and the pools' specs have not changed since."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,10 @@ from guards.shared.text import printable
 
 
 def last_run(poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
-    """Refuse a run if an earlier run failed for the same generations, until an operator passes `--acknowledge`."""
+    """Refuse a run if an earlier run failed and the pools' `metadata.generation` values have not changed since.
+
+    An operator overrides this with `--acknowledge`.
+    """
     last = ledger.outcome
     if last is not None and not poll.parameters.acknowledge:
         for ended in filter(None, (last, last.earlier)):
@@ -42,7 +45,10 @@ def _bad_end(ended: LastRun, poll: Poll, ledger: LeaseState) -> Iterator[Finding
 
 
 def _has_only_scaled(pool: Pool, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether an idle worker pool was merely resized, which does not fix another pool's failed rollout."""
+    """Return whether this worker pool was only scaled, and had no machine to replace in the failed run.
+
+    The failed rollout was then in another pool, so this spec change cannot have fixed it.
+    """
     pins = ledger.progress.pinned if ledger.progress else {}
     idle = pool.uid in pins and pins[pool.uid].idle and not is_replacing(poll, pool)
     return idle and pool.scope is Scope.WORKERS and not all(each.idle for each in pins.values())

@@ -22,14 +22,16 @@ def is_rolling(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def moving(snapshot: Snapshot) -> tuple[Pool, ...]:
-    """Return the unpaused pools with an unfinished rollout, in both scopes regardless of the run's scope."""
+    """Return the unpaused control-plane and worker pools with an unfinished rollout, even those outside the run's
+    scope.
+    """
     return tuple(pool for pool in snapshot.pools if not pool.paused and is_rolling(snapshot, pool))
 
 
 def unbraked(snapshot: Snapshot) -> tuple[Pool, ...]:
-    """Return the rolling pools in which a controller can still create, delete or update a machine.
+    """Return the pools whose rollout is not fully paused: a controller can still create, delete or update a machine.
 
-    A MachineSet ignores the pause of its MachineDeployment, so each one needs its own.
+    Pausing a MachineDeployment does not pause its MachineSets, so each MachineSet must be paused as well.
     """
     return tuple(
         pool
@@ -47,7 +49,10 @@ def _has_active_update(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def is_held(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the gate stops the pool's removals. A pause would then only block a replacement."""
+    """Return whether the gate already blocks the pool's removals.
+
+    Pausing such a pool gains nothing, and keeps a removed machine from being replaced.
+    """
     return snapshot.gate is not None and not (snapshot.gate.missing or pool.ungated or is_open(snapshot, pool))
 
 
@@ -63,9 +68,9 @@ def pause_commands(snapshot: Snapshot) -> tuple[str, ...]:
 
 
 def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
-    """Return the command that pauses the Cluster if an ungated pool has a running in-place update.
+    """Return the command that pauses the whole Cluster, if an in-place update is running in a pool that is not gated.
 
-    The Machine controller drives it, and ignores a pause of the pool and the Cluster's annotation.
+    The Machine controller performs such updates. Pausing the pool or annotating the Cluster does not stop it.
     """
     cluster = snapshot.cluster
     if not any(_has_active_update(snapshot, pool) and not is_held(snapshot, pool) for pool in snapshot.pools):

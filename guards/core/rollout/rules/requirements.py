@@ -1,6 +1,7 @@
-"""Preflight checks for settings, annotations and exhausted budgets that make a rollout without a spare machine unsafe.
+"""Preflight checks that refuse a rollout if it would be unsafe without a spare machine.
 
-Each check yields findings with the object, the observed value, the expected value and the fix.
+They check settings, annotations and whether a budget is already used up. Each finding names the object, the observed
+value, the expected value and the fix.
 """
 
 from collections.abc import Iterator
@@ -50,9 +51,10 @@ def control_plane_size(poll: Poll) -> Iterator[Finding]:
 
 
 def supported_versions(poll: Poll) -> Iterator[Finding]:
-    """In watch mode, refuse the precondition failures that need a new commit, such as an unsupported version change.
+    """In watch mode, yield each failed precondition that only a new commit can fix, such as an unsupported version
+    change.
 
-    Nothing holds a machine in watch mode, so the run fails and prints the commands that pause Cluster API.
+    Watch mode cannot block a removal, so the run fails and prints the commands that pause Cluster API.
     """
     if not poll.parameters.enforce:
         yield from needing_a_commit(poll)
@@ -71,7 +73,8 @@ def provider_fits(poll: Poll) -> Iterator[Finding]:
 def remediation_is_supported(poll: Poll) -> Iterator[Finding]:
     """Refuse `maxRemediations` above 0 for a cluster that does not support remediation.
 
-    With a mismatched provider the value may be the config file's default, which is no reason to refuse the workers.
+    This is skipped if the control plane does not match the configured provider. The value may then be just the config
+    file's default, which should not block a rollout of the workers.
     """
     snapshot, asked = poll.snapshot, poll.parameters.max_remediations
     if asked and snapshot.no_remediation and not snapshot.wrong_provider:
@@ -122,7 +125,10 @@ def one_deployment_at_a_time(poll: Poll) -> Iterator[Finding]:
 
 
 def one_scope_at_a_time(poll: Poll) -> Iterator[Finding]:
-    """In watch mode with a shared budget, refuse if both scopes are outdated: Cluster API rolls them out together."""
+    """Refuse a watch-mode run if the control plane and the workers are both outdated and share one budget.
+
+    Cluster API would roll them out at the same time.
+    """
     rolling = {pool.scope for pool in _rolling(poll)}
     if poll.parameters.budget_scope is BudgetScope.CLUSTER and len(rolling) > 1 and not poll.parameters.enforce:
         yield Finding(
@@ -144,9 +150,10 @@ def _rolling(poll: Poll) -> list[Pool]:
 
 
 def health_checks(poll: Poll) -> Iterator[Finding]:
-    """With remediation enabled, refuse a MachineHealthCheck whose node startup timeout is too short.
+    """If remediation is enabled, refuse a MachineHealthCheck whose node startup timeout is shorter than `stuckAfter`.
 
-    Two remediators would conflict, and a check that times out during a slow boot deletes machines in a loop.
+    The MachineHealthCheck would compete with this tool's remediation. It would also delete slowly booting machines in a
+    loop.
     """
     if poll.parameters.max_remediations > 0:
         yield from startup_timeout_too_short(poll)
@@ -196,9 +203,9 @@ CONFIGURATION: tuple[Rule, ...] = (
 """The configuration checks, evaluated before a run, at the start of each step and whenever a generation changes."""
 
 AT_EVERY_POLL: tuple[Rule, ...] = (provider_fits, strategy, one_deployment_at_a_time, one_scope_at_a_time)
-"""The configuration checks that are repeated at every poll.
+"""The configuration checks that are repeated at every poll, not only when a pool's `metadata.generation` changes.
 
-A pool can start rolling out without a new generation: when it is resumed, or when its `rollout.after` passes.
+A pool can start rolling out without such a change: when it is unpaused, or when its `rollout.after` time passes.
 """
 
 
@@ -209,10 +216,10 @@ def configuration(poll: Poll) -> Iterator[Finding]:
 
 
 def budget_left(poll: Poll) -> Iterator[Finding]:
-    """Refuse a run if machines that are down and not being replaced already use up the budget.
+    """Refuse a run if the budget is already used up by machines that are down and not being replaced.
 
-    This applies only before a run. During a run, the same state is an old machine failing alongside the rollout, which
-    G2 evaluates.
+    This is checked only before a run. If an old machine fails during a run, the budget rule for not Ready machines (G2)
+    applies.
     """
     if has_repairs(poll):
         return
@@ -230,7 +237,8 @@ def budget_left(poll: Poll) -> Iterator[Finding]:
 def down_by_itself(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
 
-    A second commit may outdate a replacement while it boots. It is then recognized as the newest machine of its pool.
+    An outdated machine counts as starting only if it is the newest in its pool: another commit may have changed the
+    spec while it was booting.
     """
     if machine.deleting_since is not None or not counts_as_down(machine, poll):
         return False
@@ -241,8 +249,9 @@ def down_by_itself(machine: Machine, poll: Poll) -> bool:
 
 
 def may_come_back(machine: Machine, poll: Poll) -> bool:
-    """Return whether to wait for an unavailable machine in enforce mode: it failed recently, or it is surplus.
+    """Return whether a run in enforce mode should wait for this unavailable machine instead of failing.
 
+    It waits if the machine failed only recently, or if the pool has more machines than replicas and can spare it.
     Waiting is safe because the gate blocks removals meanwhile.
     """
     recent = bool(machine.node) and unchanged_for(machine, poll) < poll.parameters.repair_after

@@ -1,7 +1,8 @@
-"""Preflight with nothing outdated: decide whether missing machines are a scale-up or the result of a failed rollout.
+"""Decide whether missing machines are due to a scale-up or to a failed rollout, when preflight finds no outdated
+machine.
 
-One poll is often inconclusive. Preflight succeeds immediately only with evidence of scaling, and otherwise waits for
-the machines.
+One poll often cannot tell. Preflight succeeds at once if there is evidence of scaling, and otherwise waits for the
+machines.
 """
 
 from guards.core.lease_state import LeaseState
@@ -21,7 +22,10 @@ def is_scaling(poll: Poll, ledger: LeaseState) -> bool:
 
 
 def may_be_scaling(poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether to wait for the missing machines: a scale-up is not ruled out, and no timeout has passed."""
+    """Return whether preflight should keep waiting for pools that have fewer machines than replicas.
+
+    It should while a scale-up could explain the missing machines and no timeout has passed.
+    """
     for scope in poll.scopes:
         short = [pool for pool in poll.snapshot.pools_of(scope) if _shortfall(poll, pool)]
         lost = sum(_shortfall(poll, pool) for pool in short if _cannot_have_grown(poll, pool, ledger))
@@ -57,9 +61,10 @@ def _cannot_have_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
 
 
 def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
-    """Return whether the pool is healthy at a smaller size and its controller has not yet acted on `replicas`.
+    """Return whether a scale-up has not begun yet: the existing machines are healthy, and the controller has added
+    none.
 
-    The `plan` command sees this state.
+    The `plan` command sees pools in this state.
     """
     machines = _machines(poll, pool)
     if pool.paused or not all(map(is_available, machines)):

@@ -1,4 +1,8 @@
-"""Detect the changes that end a run. A new spec is followed, but a rolling pool must keep its replicas and strategy."""
+"""Detect the changes to a cluster that end a run, such as new replicas or a new strategy for a pool that is rolling
+out.
+
+After other spec changes, the run continues with the new spec.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -20,7 +24,9 @@ from guards.shared.cli_hints import cli_hint
 
 
 def changed(poll: Poll) -> Iterator[Finding]:
-    """Yield the changes to the Cluster, its pools or their configuration that end the run."""
+    """Yield a finding for each change during the run that must stop it, such as a deleted pool or a
+    recreated Cluster.
+    """
     cluster, pinned = poll.snapshot.cluster, poll.memory.pinned
     if cluster.uid != poll.memory.cluster_uid:
         yield Finding("identity", f"Cluster {cluster.name} was recreated during the run")
@@ -40,10 +46,10 @@ def changed(poll: Poll) -> Iterator[Finding]:
 
 
 def supervised(poll: Poll) -> dict[str, int]:
-    """Return the last generation that this run supervised, by pool UID.
+    """Return the latest generation of each pool that this run supervised, by pool UID.
 
-    Empty if the run ends only because of a mid-run change, a blocked removal that waiting cannot resolve or a failed
-    hook. The next run may then start without `--acknowledge`, unless the budget was violated.
+    Empty if the run ends without a budget violation because of a mid-run change, a failed hook, or a blocked removal
+    that waiting cannot resolve. The next run then needs no `--acknowledge`.
     """
     final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
     is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))
@@ -51,9 +57,9 @@ def supervised(poll: Poll) -> dict[str, int]:
 
 
 def _ends_a_run(refusal: Finding, poll: Poll) -> bool:
-    """Return whether a configuration finding ends the run.
+    """Return whether a configuration problem found after a spec change fails the run.
 
-    A pause does not, and is waited for: it may itself be the spec change, or follow one.
+    A pause does not fail it: the run waits instead. Pausing may be the spec change itself, or may come right after one.
     """
     if poll.parameters.enforce and refusal.rule == "hold":
         return False  # it ends the run only after the current machine
@@ -71,9 +77,9 @@ def _of_pool(pool: Pool, pin: Pin) -> Iterator[Finding]:
 
 
 def refusal(findings: list[Finding], snapshot: Snapshot) -> Verdict:
-    """Return the verdict for a mid-run change.
+    """Return the verdict that fails a run because the Cluster or a pool changed during the rollout.
 
-    If only the replicas changed, it suggests a new run instead of a pause.
+    If only `replicas` changed, its message suggests starting a new run instead of pausing the rollout.
     """
     cluster, why = snapshot.cluster, "; ".join(str(finding) for finding in findings)
     if cluster.deleting:

@@ -32,19 +32,23 @@ from guards.shared.naming import PATIENCE
 SHORTEST_SUSPENSION = timedelta(minutes=1)
 """The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
 MOST_SUSPENSIONS = 50
-"""The maximum number of times that a run is suspended. Later timed waits keep the pod running instead.
+"""The maximum number of times that a run is suspended. After that, its pod keeps running through timed waits.
 
-Argo fails a Workflow whose templates are nested 100 deep.
+Each suspension nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
 LONGEST_RECHECK = timedelta(hours=12)
-"""The longest delay before a run that gave up its place in the fleet's semaphore evaluates its checks again.
+"""The longest time for which a run that is blocked by a check stays suspended before it evaluates the check again.
 
-The usual delay is a quarter of the time waited so far.
+Meanwhile another cluster can use its `maxConcurrentClusters` slot. The usual time is a quarter of the time waited so
+far.
 """
 
 
 def unclosed(poll: Poll, step: Scope) -> list[Replacement]:
-    """Return the replacements that keep the step from ending. The last step of a run waits for those of all pools."""
+    """Return the unfinished machine replacements that the control-plane or workers step must wait for before it ends.
+
+    The last step of a run waits for the replacements in all pools.
+    """
     scopes = SCOPES if poll.scopes_with_pools[-1:] == (step,) else poll.up_to(step)
     return [each for each in open_replacements(poll) if each.departed_at and each.scope in scopes]
 
@@ -57,7 +61,10 @@ def closing_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
 
 
 def only_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
-    """Return the step's intentional delays, such as soak or approval, if nothing else is pending. Otherwise empty."""
+    """Return the intentional delays, such as soak time or approval, if they are all that the step is waiting for.
+
+    Empty if anything else is pending, such as a machine that is being replaced.
+    """
     first = _first_in_line(poll, step)
     found = first.waits if first else closing_waits(poll, step)
     if not found or wanted(poll, step):
@@ -75,9 +82,10 @@ def _first_in_line(poll: Poll, step: Scope) -> Turn | None:
 
 
 def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
-    """Return whether the pool is complete and stable, apart from blocked, surplus and `held` machines.
+    """Return whether the pool has all its machines, and all of them are stable.
 
-    `held` contains the UIDs of the unavailable machines whose own removal is waiting.
+    Three cases are ignored: workers that cannot be created until the control plane is upgraded, surplus workers that
+    have not come up, and `held`. `held` contains the UIDs of unavailable machines that are waiting to be removed.
     """
     down = {m.uid for m in poll.snapshot.machines_in(pool) if not is_stable(m, poll)}
     complete = remaining(poll, pool) + blocked_replicas(poll, pool) + len(down & held) >= pool.replicas
@@ -109,10 +117,10 @@ def suspension(poll: Poll, step: Scope) -> Wait | None:
 
 
 def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
-    """Return a wait that suspends a long-blocked run, so that another cluster's run can start. None otherwise.
+    """Return a Wait that suspends the run if it has been blocked for a long time. Otherwise return None.
 
-    Suspending frees the run's place in the fleet's semaphore. It applies once a check or precondition has been failing,
-    or a soak or `stableFor` period restarting, for a long time.
+    Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run counts as
+    blocked while a check or precondition fails, or while a soak or `stableFor` period keeps restarting.
     """
     found = only_waits(poll, step)
     failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(poll, found)]), None)

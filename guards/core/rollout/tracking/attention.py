@@ -14,7 +14,10 @@ from guards.shared.naming import PATIENCE
 
 REMINDER = timedelta(days=1)
 JITTER = timedelta(seconds=5)
-"""The tolerance for a wait's end time, which varies with the estimate of the API server's clock."""
+"""How far the expected end of a wait may move without counting as a delay.
+
+It moves a little between polls, because the API server's clock is only estimated.
+"""
 
 
 def may_need_a_person(wait: Wait) -> bool:
@@ -23,9 +26,9 @@ def may_need_a_person(wait: Wait) -> bool:
 
 
 def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
-    """Return since when the run has been waiting on something that may need an operator, or None if it is not.
+    """Return when the run began to wait for something that may need an operator, or None if it is not waiting.
 
-    This is the next value of `RunState.held_since`. A briefly passing check or a flapping machine does not reset it.
+    The time is not reset if a check passes briefly or a machine flaps. The caller stores it in `RunState.held_since`.
     """
     waits, since = tuple(waits), poll.memory.held_since
     if any(_was_approved(poll, each) for each in poll.memory.waits):
@@ -37,9 +40,10 @@ def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime |
 
 
 def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
-    """Return when the health checks were first expected to complete `stableFor` (the next `RunState.stable_at`).
+    """Return the new value of `RunState.stable_at`: when the health checks should have passed for `stableFor`.
 
-    The value is kept while an unavailable machine temporarily blocks the rollout instead.
+    The first estimate is kept, even while the rollout is temporarily blocked by an unavailable machine and not by a
+    check.
     """
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None
@@ -48,7 +52,7 @@ def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime 
 
 
 def restarted(poll: Poll, waits: Iterable[Wait]) -> list[Wait]:
-    """Return the soak and `stableFor` waits that have restarted and therefore run past their expected end."""
+    """Return the soak and `stableFor` waits that end later than expected because their timer was reset."""
     due = poll.memory.stable_at
 
     def is_late(wait: Wait) -> bool:
@@ -77,7 +81,7 @@ def held_for(poll: Poll) -> timedelta:
 
 
 def overdue(poll: Poll) -> list[Wait]:
-    """Return the waits that need an operator's attention now."""
+    """Return the run's reasons for waiting that are urgent, or have lasted long enough to alert an operator."""
     waits = poll.memory.waits
     if (urgent := [each for each in waits if each.urgent]) or held_for(poll) < PATIENCE:
         return urgent

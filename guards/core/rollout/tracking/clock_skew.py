@@ -13,7 +13,7 @@ LARGEST_SKEW = timedelta(seconds=30)
 """The largest change in clock offset that is not a jump. Beyond it, the clock was set or another server responded."""
 CALM_LOOKS = 3
 CALM_PERIOD = timedelta(seconds=60)
-"""The number of polls and the time without a jump after which the clock counts as stable again."""
+"""The API server's clock counts as stable again after this long, and CALM_LOOKS polls, without a jump."""
 JUMPING_LIMIT = timedelta(minutes=10)
 
 

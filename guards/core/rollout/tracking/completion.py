@@ -58,14 +58,17 @@ def _rolled(poll: Poll) -> Iterator[str]:
 
 
 ROLLED = Sustained("done", _rolled, looks=3, period=timedelta(seconds=30))
-"""The condition that a scope's machines are all up to date and available.
+"""The condition for completing the control plane or the workers: all their machines are up to date and available.
 
-It must hold over several polls, because conditions flap and controllers report before they finish.
+It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
 """
 
 
 def done_since(poll: Poll, scope: Scope) -> datetime | None:
-    """Return since when the scope has been done, or None if it is not done or not yet for long enough."""
+    """Return the time since which all machines of the scope have been up to date and available.
+
+    None if they are not, or have not been for long enough.
+    """
     if any(is_settling(machine, poll) for machine in poll.snapshot.machines_of(scope)):
         return None
     return ROLLED.since(poll, scope, AFTER_UPDATE if scope in poll.memory.updated else None)
@@ -106,7 +109,7 @@ def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
 def blocker(snapshot: Snapshot, pool: Pool) -> str:
     """Return the controller's reported reason why the pool's rollout is blocked, or "" if there is none.
 
-    The reason is omitted while an unavailable machine of a full-sized pool explains the delay.
+    Also return "" if the pool has all its machines and one is unavailable, since that already explains the delay.
     """
     machines = snapshot.machines_in(pool)
     if not pool.blocked or not snapshot.once(_all_pools)[pool.scope, pool.name]:

@@ -1,9 +1,10 @@
-"""Fall back on each machine's last known state while its status is stale or the cluster is unreachable.
+"""Fall back on each machine's last known state while its status is stale or the workload cluster is unreachable.
 
-Completion, convergence and remediation use only the current poll (`is_ready`, `is_available`). Only the budget rules G2
-and G5, which would end a run, accept the last known state: for a machine that has been stale for up to a minute
-(`counts_as_ready`), and during a workload API outage for each machine that was last seen available
-(`explained_by_outage`).
+Only the budget rules G2 and G5, which would end a run, use this fallback. It applies to a machine whose status has been
+stale for up to a minute (`counts_as_ready`). During a workload API outage, it applies to each machine that was last
+seen available (`explained_by_outage`).
+
+Decisions on completion, convergence and remediation use only the current poll (`is_ready`, `is_available`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -15,18 +16,21 @@ from guards.core.poll import Poll, is_available, is_hidden, is_ready, is_young, 
 from guards.core.run_state import RunState, longer
 
 KEPT_LIMIT = timedelta(seconds=60)
-"""The time for which a stale machine keeps its last known Ready value. Afterwards it counts as not Ready."""
+"""How long a machine with a stale status keeps its last known Ready value. After that, it counts as not Ready."""
 SIGHT_PERIOD = timedelta(seconds=60)
-"""The time of continuous connectivity after which an outage is over: Cluster API updates Machines one by one."""
+"""How long the workload cluster must be reachable again before an outage counts as over.
+
+The delay is needed because Cluster API refreshes the status of its Machines one by one.
+"""
 OUTAGE_LIMIT = timedelta(minutes=10)
 """The longest outage of the workload API that a run waits for (G4)."""
 
 
 def counts_as_ready(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is Ready, or was last seen Ready and has been stale for at most KEPT_LIMIT.
+    """Return whether the machine is Ready, or was Ready before its status went stale at most KEPT_LIMIT ago.
 
-    For G2 and G5 only. An in-place update counts as not Ready from its first annotation, which precedes the change of
-    Ready.
+    Only the budget rules G2 and G5 use this. A machine counts as not Ready as soon as it is annotated for an in-place
+    update, before its Ready condition changes.
     """
     if machine.updating:
         return False
@@ -38,24 +42,28 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
-    """Return the assumed Ready value of a machine that is stale at a pod's first poll.
+    """Return whether to assume that a machine is Ready if its status is already stale at this pod's first poll.
 
-    Use the stale status, or what an earlier pod last saw. During an outage, G4 evaluates the latter itself.
+    Assume so if the stale status is Ready, or if an earlier pod last saw the machine available. During an API outage,
+    the earlier pod's view is ignored here, because the outage rule (G4) evaluates it.
     """
     remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
     return machine.ready is Ready.TRUE or remembered
 
 
 def counts_as_available(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is available, using its last known state while it is stale. For G5 only."""
+    """Return whether the machine is available. If its status is stale, use the last known state.
+
+    Only for rule G5, which limits the number of missing or unavailable replicas.
+    """
     return counts_as_ready(machine, poll) and may_serve(machine)
 
 
 def explained_by_outage(machine: Machine, memory: RunState) -> bool:
-    """Return whether the machine is not Ready only because of a connectivity outage (G4). For G2 and G5 only.
+    """Return whether the machine is not Ready only because the workload cluster is unreachable (rule G4).
 
-    Any non-stale status ends the exception, and a machine created since the last poll with connectivity does not get
-    it.
+    Use this only to exempt machines from the budget rules G2 and G5. The exemption ends once the machine has an
+    up-to-date status. It does not cover a machine created after the last poll with connectivity.
     """
     if memory.outage_since is None or not may_serve(machine):
         return False
@@ -67,9 +75,10 @@ def explained_by_outage(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_handed_over(machine: Machine, memory: RunState) -> bool:
-    """Return whether the machine was allowed to be not Ready before the outage, and has had no status update since.
+    """Return whether this new control-plane machine was allowed to be not Ready before the outage, and has had no
+    status update since.
 
-    Rule G3 allows that for a new control-plane machine that is still starting while the next one is deleting.
+    A new machine is allowed to be not Ready while it is still starting and the next one is already deleting (rule G3).
     """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
@@ -88,9 +97,10 @@ def counts_as_down(machine: Machine, poll: Poll) -> bool:
 
 
 def _was_available(machine: Machine, memory: RunState) -> bool:
-    """Return whether the machine was available when this or an earlier pod last saw it.
+    """Return whether the machine was available when this run last saw its status, in this pod or an earlier one.
 
-    A run that starts during an outage assumes that it was, and waits for connectivity.
+    If the run started during an outage, the machine is assumed to have been available, and the run waits for
+    connectivity.
     """
     if machine.uid in memory.seen or memory.good_at is None:
         return memory.seen.get(machine.uid, not memory.forgetful)
@@ -98,9 +108,10 @@ def _was_available(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_starting(machine: Machine, memory: RunState) -> bool:
-    """Return whether the machine was starting before an outage that is now ending, and awaits a fresh status.
+    """Return whether this new machine had not become Ready before a workload API outage that is now ending.
 
-    Cluster API may already be replacing the next machine because this one is Ready, before its status is updated.
+    It may be Ready already although its status does not show that yet, so Cluster API may be replacing the next
+    machine.
     """
     way = memory.milestones.get(machine.uid)
     known = memory.good_at is not None and machine.created_at <= memory.good_at
@@ -126,9 +137,9 @@ def note_stale(poll: Poll) -> RunState:
 
 
 def note_outage(poll: Poll) -> RunState:
-    """Track the current outage.
+    """Return the run state with the start or end of a workload cluster outage recorded.
 
-    It ends only after SIGHT_PERIOD of continuous connectivity, however often that flapped.
+    An outage ends only once the cluster has been reachable for SIGHT_PERIOD without interruption.
     """
     memory, now = poll.memory, poll.now
     if is_unreachable(poll.snapshot):
@@ -170,8 +181,9 @@ def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]
 
 
 def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
-    """Return whether, at a pod's first poll, a new machine with a Node may have become Ready while
-    no pod was polling.
+    """Return whether a new machine with a Node may have become Ready while no pod of this run was polling.
+
+    This can be true only at a pod's first poll.
     """
     memory, way = poll.memory, poll.memory.milestones.get(machine.uid)
     starting = bool(machine.node) and is_young(machine, poll) and not (way and way.was_ready)

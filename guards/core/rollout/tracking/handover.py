@@ -16,9 +16,9 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Record a new overlap of a starting and a deleting control-plane machine, and drop one that has ended.
+    """Track the overlap in which a new control-plane machine is still starting while the next one is being deleted.
 
-    Runs after `note_seen`.
+    Record the two machines when the overlap begins, and forget them when it ends. Call this after `note_seen`.
     """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.memory
@@ -38,10 +38,10 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def _missed(poll: Poll) -> Handover | None:
-    """Infer an overlap of a starting and a deleting control-plane machine that no poll saw because of an outage.
+    """Infer that one control-plane machine was starting while the next was deleting, unseen because of an outage.
 
-    The evidence is that the provider has gone on to the next machine after the new one got a Node. None without such
-    evidence.
+    The evidence is that the new machine has a Node and the provider has moved on to the next machine. Return None
+    without such evidence.
     """
     machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
@@ -63,7 +63,10 @@ def _without_what_is_over(poll: Poll) -> RunState:
 
 
 def handed_over(poll: Poll) -> Machine | None:
-    """Return the new control-plane machine that may still be starting while the next one is deleting (G3), or None."""
+    """Return the new control-plane machine that is allowed to be not Ready while the next machine is deleting, or None.
+
+    Budget rule G3 tolerates this overlap for a limited time.
+    """
     pair, known = _pair(poll), poll.memory.handover
     if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
         return None
@@ -88,10 +91,11 @@ def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
 
 
 def _may_begin(starting: Machine, poll: Poll) -> bool:
-    """Return whether this not Ready control-plane machine is a new one that may overlap with the next deletion.
+    """Return whether this control-plane machine, which is not Ready, counts as a new one that may still be starting
+    while the next is deleted.
 
-    The machine must be up to date or, since a commit may have outdated it, the newest one. It must also be young or
-    created during this run, however slowly it starts: an older machine may have been Ready before.
+    It must be up to date, or be the newest machine, because a later commit may have outdated it. It must also have been
+    created recently or during this run, because an older machine may have been Ready before.
     """
     living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
@@ -104,15 +108,18 @@ def _is_new(machine: Machine, poll: Poll) -> bool:
 
 
 def _is_starting(machine: Machine, memory: RunState) -> bool:
-    """Return whether the machine has a Node but has not been Ready in this run. One that has been Ready has failed."""
+    """Return whether the machine has a Node but has not been Ready in this run.
+
+    A machine that was Ready earlier and is down now has failed, so it does not count as starting.
+    """
     if machine.updating or machine.update_changed_at:
         return False
     return bool(machine.node) and not machine.foreign and machine.uid not in memory.was_ready
 
 
 def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether the overlap of a starting and a deleting control-plane machine may still be going on.
+    """Return whether a new control-plane machine's startup may still overlap with the next machine's deletion.
 
-    It is while the deleting machine exists, or an outage hides the state.
+    This is true as long as the deleting machine exists, and during an API outage, when the state is unknown.
     """
     return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -46,9 +46,10 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
 
 
 def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
-    """Return a predicate for the milestones that count as progress.
+    """Return a predicate for whether a machine's milestone, such as getting a Node, counts as rollout progress.
 
-    Neither a replacement loop nor an autoscaled pool may keep a stalled rollout from timing out.
+    A stalled rollout must still time out while one replica is replaced over and over, or while an autoscaler adds
+    machines to another pool.
     """
     pools = poll.snapshot.pools_of(scope)
     losses = {pool.name: lost(poll, pool) for pool in pools}
@@ -60,8 +61,8 @@ def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
 def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
     """Describe the lifecycle stages that the scope's machines reached since the previous poll. Empty if none.
 
-    Flapping does not count, because stages only advance. A Ready machine that is missing from a restored run state was
-    already Ready, because `lasting_part` stores only the others.
+    A flapping machine is not reported again, because stages only advance. After a pod restart, a Ready machine without
+    a stored stage is not reported either: `lasting_part` does not store the machines that were already Ready.
     """
     before, resumed = poll.memory.milestones, poll.memory.looked_at is None
     if after == before:

@@ -10,7 +10,11 @@ from guards.parameters import Scope
 
 
 def pin(pool: Pool) -> Pin:
-    """Return a record of the pool's generation, replicas and strategy, assuming it is fully scaled and rolling out."""
+    """Return the pool's properties that must not change during a run: its generation, replicas and strategy.
+
+    The record's other fields keep their defaults, which describe a pool that is rolling out and has no unfinished
+    scale-up.
+    """
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
 
 
@@ -21,22 +25,26 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
 
 
 def is_bystander(poll: Poll, known: Pin) -> bool:
-    """Return whether the pool has had no machines to replace, so that its replicas or strategy may change mid-run.
+    """Return whether this pool's replicas or strategy may change during the run, because it has had no machines to
+    replace.
 
-    An idle control plane may change only while another pool rolls out.
+    For the control plane, that holds only while another pool rolls out.
     """
     return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.memory.pinned.values()))
 
 
 def filled(known: Pin) -> int:
-    """Return how many of the pool's desired replicas have had a Ready machine, which is fewer during a scale-up."""
+    """Return how many of the pool's desired replicas have had a Ready machine.
+
+    This is all of them, except for those that a scale-up has just added.
+    """
     return known.replicas - known.unfilled
 
 
 def note_pins(poll: Poll) -> RunState:
-    """Record each pool's generation, replicas and strategy when first seen, and update the existing records.
+    """Return the run state with each pool's generation, replicas and strategy recorded.
 
-    Runs after `note_milestones`.
+    A pool's record is created when the pool is first seen, and updated at later polls. Runs after `note_milestones`.
     """
     known = poll.memory.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
@@ -51,10 +59,10 @@ def note_pins(poll: Poll) -> RunState:
 
 
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
-    """Return the initial record of generation, replicas and strategy for a pool that the run has not seen before.
+    """Return the record of a pool's generation, replicas and strategy when the run first sees the pool.
 
-    A single poll cannot distinguish a scale-up from replacements, so a scale-up is assumed only if the run concerns
-    another pool.
+    One poll cannot tell whether missing machines are a scale-up or replacements. They count as a scale-up only if the
+    run was not started for this pool.
     """
     first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")

@@ -23,14 +23,17 @@ def is_new(machine: Machine, poll: Poll) -> bool:
 
 
 def _is_starting(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is still starting. A stale one with a Node is not: it may have long been Ready."""
+    """Return whether the machine is still starting.
+
+    False if it has a Node and its status is out of date, because it may have been Ready for a long time.
+    """
     return may_be_starting(machine, poll) and not (machine.node and machine.stale)
 
 
 def _replaced(pool: Pool, poll: Poll) -> int:
-    """Count the pool's replaced machines.
+    """Count the pool's machines that this run has seen replaced.
 
-    New Ready machines beyond its initial size are a scale-up and do not count.
+    New Ready machines that make the pool larger than it was at first are a scale-up, and do not count.
     """
     living = [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
     new = [m for m in living if is_new(m, poll)]

@@ -1,4 +1,4 @@
-"""Distinguish a pool that makes progress from one that replaces the same replica in a loop."""
+"""Detect a replacement loop: a pool keeps creating new machines, but its rollout does not advance."""
 
 from dataclasses import replace
 
@@ -7,9 +7,9 @@ from guards.core.poll import Poll
 from guards.core.run_state import Attempts, Milestone, Rank, RunState
 
 RETRIES = 1
-"""The number of consecutive new machines that may be lost, for example to a manual delete, in one pool.
+"""How many new machines in a row may disappear from a pool, for example because someone deletes them.
 
-After that, further new machines no longer count as progress.
+After that, the creation of yet another machine no longer counts as progress.
 """
 
 
@@ -22,15 +22,19 @@ def note_attempts(poll: Poll) -> RunState:
 
 
 def lost(poll: Poll, pool: Pool) -> int:
-    """Count the pool's failed replacements: machines created since it last advanced that are no longer starting."""
+    """Count the new machines that failed since the pool's rollout last made progress.
+
+    These are the machines created since then, minus those that are still starting.
+    """
     known = poll.memory.attempts.get(pool.uid)
     return max(0, known.created - _starting(poll, pool)) if known else 0
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether so many new machines were lost in a row that this lifecycle stage no longer counts as progress.
+    """Return whether a machine that reaches `milestone` no longer counts as progress, because too many new machines
+    failed in a row.
 
-    Becoming Ready is allowed one more retry.
+    For the milestone Ready, one more failed machine is tolerated than for the others.
     """
     return lost_machines > RETRIES + (milestone.rank is Rank.READY)
 

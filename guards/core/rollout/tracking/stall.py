@@ -14,7 +14,10 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 
 
 def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
-    """Return the last progress if nothing has happened for `stuckAfter` and no expected wait explains that."""
+    """Return the rollout's last progress if the rollout has stalled, otherwise None.
+
+    It has stalled if nothing has happened for `stuckAfter`, and it is not in an expected wait.
+    """
     limit, last = poll.parameters.stuck_after, poll.memory.progress[scope]
     if poll.now - last.at < limit or may_still_retry(poll) or poll.memory.waiting_since:
         return None
@@ -26,14 +29,20 @@ def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
 
 
 def timeout(poll: Poll, scope: Scope) -> tuple[Progress, timedelta]:
-    """Return the last progress that counts for a step, and how long after it the step times out."""
+    """Return the progress event from which the step's timeout is measured, and the length of that timeout.
+
+    The event is the latest one in `scope`, or in a scope that it waits for.
+    """
     pools = (pool for each in awaited(poll, scope) for pool in poll.snapshot.pools_of(each))
     settles = max((_settle_time(poll, pool) for pool in pools), default=timedelta(0))
     return _last_progress(poll, scope), poll.progress_timeout(scope) + settles + _time_to_repair(poll)
 
 
 def _time_to_repair(poll: Poll) -> timedelta:
-    """Return the extra timeout that lets an outdated machine which has just failed get its repair permit."""
+    """Return the time to add to the rollout's timeout if an outdated machine has just failed, else zero.
+
+    A failed machine gets its permit only after `repairAfter`, and the run must not time out before then.
+    """
     limit = poll.parameters.repair_after
     failed = (m for m in poll.machines if m.outdated and m.node and m.node_ready is not Ready.TRUE)
     soon = poll.parameters.enforce and any(unchanged_for(m, poll) < limit + DOWN_AFTER for m in living(failed))
@@ -49,10 +58,10 @@ def _last_progress(poll: Poll, scope: Scope) -> Progress:
 
 
 def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scope and the scopes that it may have to wait for, whether or not the run covers them.
+    """Return `scope` (control plane or workers), plus the other scope if `scope` may have to wait for it.
 
     Workers wait for the control plane. In enforce mode the control plane also waits for workers, if they share a budget
-    or a worker's replacement is unfinished.
+    or a worker's replacement is unfinished. The other scope is included even if the run does not cover it.
     """
     shared = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
     replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(poll))
@@ -60,9 +69,9 @@ def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
 
 
 def _settling(poll: Poll, scopes: tuple[Scope, ...]) -> Iterator[timedelta]:
-    """Yield the time that a Ready machine needs to count as available, for each pool that is waiting for that.
+    """Yield, per pool, the delay until a Ready machine counts as available, such as `minReadySeconds`.
 
-    Pools in which that wait ended less than `stuckAfter` ago are included.
+    A pool is included only if one of its machines is in that delay, or left it less than `stuckAfter` ago.
     """
     for pool in (pool for scope in scopes for pool in poll.snapshot.pools_of(scope)):
         wait = _settle_time(poll, pool)

@@ -1,7 +1,7 @@
-"""Derive a pool's typical replacement durations from its Machines' timestamps, for the next rollout's estimates.
+"""Derive a pool's typical replacement durations from its Machines' timestamps, to estimate the next rollout.
 
-Machines are replaced one at a time, so the time between two creations (`turn`) covers the removal of an old machine and
-the start of its replacement.
+Machines are replaced one at a time. So the time between the creation of two Machines (the field `turn`) includes both
+removing an old machine and starting a new one.
 """
 
 from collections.abc import Iterable, Mapping
@@ -19,7 +19,10 @@ POOLS = 50
 
 
 def pace(machines: Iterable[Machine]) -> Pace:
-    """Return the median durations for machines of one pool that were created in one rollout."""
+    """Return the median time per replacement and the median time from creation to Ready.
+
+    `machines` are the machines that one rollout created in one pool.
+    """
     in_order = sorted(machines, key=lambda machine: machine.created_at)
     ready = [(m.created_at, m.ready_since) for m in in_order if m.ready is Ready.TRUE and m.ready_since is not None]
     starting = _median(at - created for created, at in ready)

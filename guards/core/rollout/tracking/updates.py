@@ -16,14 +16,17 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 TRANSITIONS = 4
-"""How many starts and ends of in-place updates count as progress while the pool's remaining work does not shrink.
+"""The maximum number of in-place update starts and ends that count as progress if a pool gets no closer to done.
 
 This corresponds to two full updates.
 """
 
 
 def note_updates(poll: Poll) -> RunState:
-    """Count the start and the end of each update as progress. Runs after `note_replacements`."""
+    """Return the run state with the start or end of each in-place update recorded as progress.
+
+    This must run after `note_replacements`.
+    """
     memory, began = poll.memory, poll.memory.started_at + poll.snapshot.server_ahead
     known = memory.update_seen_at or began
     changed = [(at, m) for m in poll.snapshot.machines if (at := m.update_changed_at) and at > known]
@@ -46,7 +49,11 @@ def note_updates(poll: Poll) -> RunState:
 
 
 def update_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield the failed updates, the machines that settle after one, and those that an update cannot reach."""
+    """Yield a finding for each machine whose in-place update needs reporting.
+
+    Either the update failed, or the machine is still settling after it, or Cluster API skips the machine because it has
+    no Node.
+    """
     for pool in poll.pools:
         for machine in living(poll.snapshot.machines_in(pool)):
             if machine.update_failed:
@@ -83,7 +90,7 @@ def update_warnings(poll: Poll) -> Iterator[Finding]:
 def _updates_in_place(pool: Pool, poll: Poll) -> bool:
     """Return whether the pool updates its machines in place.
 
-    A MachineDeployment shows this in advance, a control plane only once its first update starts.
+    For a MachineDeployment this is known in advance. For a control plane it is known only once the first update starts.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.scope in poll.memory.updated

@@ -17,19 +17,24 @@ Release = tuple[int, int, int]
 
 @dataclass(frozen=True, slots=True)
 class AnnotationGate:
-    """The gate type for a provider that sets the Machine's etcd-leaving annotation before any other removal step."""
+    """Describes a provider whose first step in removing a Machine is to set its etcd-leaving annotation.
+
+    The admission policy blocks the removal by rejecting that write.
+    """
 
     releases: tuple[Release, Release]
-    """The range of provider releases known to set the annotation first: the first such release, and
-    the exclusive end.
+    """The provider releases known to set the etcd-leaving annotation before any other step of a removal.
+
+    The range includes the first release and excludes the second.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteGate:
-    """The gate type for a provider that deletes the Machine first and removes its etcd member in a pre-terminate hook.
+    """The settings for a provider whose machine removals the gate blocks by rejecting the Machine's DELETE.
 
-    Never use it for a provider that leaves etcd first: a rejected DELETE would leave the machine without its member.
+    Such a provider deletes the Machine first, then removes its etcd member in a pre-terminate hook. Never use this for
+    a provider that removes the member first: a rejected DELETE would leave the machine outside etcd.
     """
 
     hook: str
@@ -40,7 +45,10 @@ class DeleteGate:
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The facts read from a control-plane object alone. They exclude its configuration, which may contain secrets."""
+    """The facts that can be read from a control-plane object alone.
+
+    The raw machine configuration is not kept, because it may contain secrets.
+    """
 
     version: str
     infrastructure: Reference
@@ -48,15 +56,18 @@ class State:
     etcd_healthy: bool = False
     held_up: tuple[str, ...] = ()
     blocked: str = ""
-    """The provider's reported reason for being unable to create or remove a Machine. Empty if there is none.
+    """The provider's reported reason why it cannot create or remove a Machine. Empty if there is none.
 
-    This field, `etcd_healthy` and `held_up` correspond to those of guards.core.model.Pool.
+    `blocked`, `etcd_healthy` and `held_up` mean the same as the fields with those names in guards.core.model.Pool.
     """
     config: Fingerprints | None = None
-    """The bootstrap configuration that its machines should have, if the adapter compares it."""
+    """The bootstrap configuration that the control plane's Machines should have, as field hashes.
+
+    None if this provider's adapter does not compare configurations.
+    """
     rollout_after: datetime | None = None
     stale: str = ""
-    """Why the provider's conditions may describe an earlier generation."""
+    """The reason why the control plane's conditions may not reflect its current spec yet. Empty if they do."""
     rolling_out: bool = False
     """Whether the provider reports machines that are not up to date."""
     external_etcd: bool = False
@@ -79,7 +90,7 @@ class Member:
     origin: Reference | None = None
     """The template that the Machine's infrastructure machine was cloned from. None if unknown."""
     config: Fingerprints | None = None
-    """The fingerprints of the Machine's bootstrap configuration. None if unknown."""
+    """The hashes of the fields in the Machine's bootstrap configuration. None if unknown."""
     deleting_since: datetime | None = None
     hooks_since: datetime | None = None
     """The time at which the Machine's deletion reached the pre-terminate hooks, if Cluster API records it."""
@@ -106,7 +117,7 @@ class ControlPlane:
     """The time of the poll on the API server's clock."""
     failure_domains: Sequence[str] = ()
     paused: str = ""
-    """The control plane or its Cluster as `Kind name`, if one is paused."""
+    """The paused object as `Kind name`: the control plane or its Cluster. Empty if neither is paused."""
     events: Mapping[str, MachineEvent] | None = None
     """The Kubernetes event in which the provider explains why a Machine is waiting, by Machine name.
 
@@ -116,7 +127,10 @@ class ControlPlane:
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """An adapter's prediction of what the provider will do. The fields after `notes` match guards.core.model.Pool."""
+    """An adapter's prediction of which Machines the control-plane provider will replace, and in which order.
+
+    The fields after `notes` are documented in guards.core.model.Pool.
+    """
 
     outdated: Mapping[str, tuple[str, ...]]
     """The reasons why the provider will replace each Machine, by name."""
@@ -159,7 +173,9 @@ class Adapter(ABC):
     immutable: tuple[Path, ...] = ()
     """Fields whose change the provider's webhook rejects."""
     immutable_bootstrap: bool = False
-    """Whether the webhook of `bootstrap_template` rejects changes."""
+    """Whether this provider's bootstrap config templates are immutable, which means that a webhook rejects changes to
+    them.
+    """
     image: str
     """The name of the provider's controller image, without registry, path and tag."""
     gate: AnnotationGate | DeleteGate | None
@@ -181,7 +197,7 @@ class Adapter(ABC):
     def template(self) -> Kind:
         """Return the template kind from which a ClusterClass creates the control plane.
 
-        Its spec.template has the same paths.
+        The control plane's field paths also apply under that kind's `spec.template`.
         """
         name = f"{self.kind.name}Template"
         return Kind(name, self.kind.group, pluralized(name), self.kind.versions)
@@ -201,7 +217,10 @@ class Adapter(ABC):
         return (*self.kinds, self.bootstrap_template) if self.compares_origins else self.kinds
 
     def explaining_event(self, member: Member) -> str:
-        """Return the reason of an event that `assess` needs to explain this Machine's state; empty for none."""
+        """Return the `reason` of the Kubernetes Event that `assess` needs to explain this Machine's state.
+
+        Empty if it needs no Event.
+        """
         return ""
 
     @abstractmethod

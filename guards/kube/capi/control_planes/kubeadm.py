@@ -95,9 +95,10 @@ def _doubts(control_plane: ControlPlane) -> Iterator[str]:
 
 
 def _is_expendable(member: Member, control_plane: ControlPlane) -> bool:
-    """Return whether the Machine has at least two peers, and their etcd members are healthy or etcd is external.
+    """Return whether the control plane can safely lose this Machine.
 
-    KCP excludes the machine that it deletes from its preflight checks.
+    It needs at least two other Machines, whose etcd members must be healthy unless etcd is external. The Machine's own
+    health is ignored, as in KubeadmControlPlane's preflight checks for a deletion.
     """
     peers = [each for each in control_plane.members if each is not member]
     healthy = all(each.conditions.get(_ETCD_MEMBER, MISSING).status is Ready.TRUE for each in peers)
@@ -127,10 +128,10 @@ def _eligible(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) ->
 
 
 def _in_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
-    """Return the oldest eligible machine of the failure domain from which KubeadmControlPlane removes next.
+    """Return the oldest eligible machine in the failure domain that KubeadmControlPlane (KCP) shrinks next.
 
-    KCP breaks a tie anew at each reconcile, by the iteration order of a Go map. That mostly favours the domain listed
-    last, and gives each one a chance, so a permit that stays on this machine is used after a few retries.
+    If domains tie, pick the one listed last. KCP breaks ties by Go's map order, anew at each reconcile. It picks the
+    last domain most often, but any can win, so it uses a permit for this machine after a few retries.
     """
     if outside := [each for each in eligible if each.failure_domain not in domains]:
         return outside[0]

@@ -13,7 +13,10 @@ ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA
 
 DEFAULT, OTHER = TALOS.provider, "other"
 PROVIDERS = (*dict.fromkeys((DEFAULT, *(each.provider for each in ADAPTERS))), OTHER)
-"""The values of `controlPlaneProvider`. With `other` the control plane is not read, and only workers are rolled."""
+"""The allowed values of `controlPlaneProvider` in the config file.
+
+With `other`, the control-plane object is not read, and a run covers only the workers.
+"""
 
 
 def of_kind(kind: str) -> tuple[Adapter, ...]:
@@ -35,9 +38,10 @@ KINDS: dict[str, Kind] = {
     each.kind.name: replace(each.kind, versions=tuple(one.version for one in of_kind(each.kind.name)))
     for each in ADAPTERS
 }
-"""The control-plane kinds by name, with all supported versions.
+"""The supported control-plane kinds by name, each with all its supported API versions.
 
-Providers share one API group, so a version that the group serves may lack a kind: request an adapter's own `kind`.
+For API requests, use an adapter's `kind` instead. Providers share one API group, so the group may serve a version in
+which this kind does not exist.
 """
 
 POOL_KINDS = KINDS | {MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT}

@@ -19,9 +19,10 @@ CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 
 @dataclass(frozen=True, kw_only=True)
 class Talos(Adapter):
-    """The adapter for Sidero Labs' TalosControlPlane, which removes marked, then outdated, then oldest machines.
+    """The adapter for Sidero Labs' TalosControlPlane.
 
-    The provider writes no UpToDate condition, so its comparison is reimplemented here.
+    The provider removes machines with the delete-machine annotation first, then outdated ones, then the oldest. It
+    writes no UpToDate condition, so this class reimplements its test for outdated machines.
     """
 
     reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
@@ -58,9 +59,10 @@ def _etcd_healthy(item: Object) -> bool:
 
 
 def _held_up(item: Object) -> Iterator[str]:
-    """Yield the control plane's health conditions that are False, with or without the type suffix "Condition".
+    """Yield a message for each health condition of the control plane that is False.
 
-    The rollout is not done while one is False, and the etcd condition also stops the provider.
+    The rollout is not done while one is False, and a False etcd condition also stops the provider. Both spellings of a
+    type are read, such as EtcdClusterHealthy and EtcdClusterHealthyCondition.
     """
     for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (kind, f"{kind}Condition"):

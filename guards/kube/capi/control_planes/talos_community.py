@@ -20,9 +20,10 @@ _CLEANUP_BEGUN = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
 _HOOK_STAGE, _DRAIN_STAGES = "WaitingForPreTerminateHook", ("DrainingNode", "WaitingForVolumeDetach")
 
 _SERVED_WITHIN = timedelta(minutes=3)
-"""The time within which the provider should release a Machine's etcd pre-terminate hook.
+"""The time within which the provider should remove its etcd pre-terminate hook from a Machine.
 
-Unless it is waiting to protect quorum, the provider needs 2 minutes and a retry.
+This allows for the 2 minutes that the provider needs, plus one retry. It takes longer if it is waiting to protect etcd
+quorum.
 """
 _DELETED_WITHIN = timedelta(minutes=15)
 """The expected maximum duration of a Machine's whole deletion.
