@@ -15,9 +15,9 @@ from tests.kube.served import Objects
 def fleet(sizes: Sizes) -> Iterator[Row]:
     one, many = looked(homelab(sizes.machines), homelab(sizes.machines, sizes.deployments))
     machines = f"{sizes.machines} Machines"
-    yield Row(f"first look at {machines}, every kind", f"{many['first']:.2f} s")
-    yield Row(f"next look at {machines}", f"{many['next']:.2f} s")
-    yield Row(f"judgement of {machines}", f"{one['decision'] * 1000:.1f} ms", "20 ms")
+    yield Row(f"first poll of {machines}, every kind", f"{many['first']:.2f} s")
+    yield Row(f"next poll of {machines}", f"{many['next']:.2f} s")
+    yield Row(f"decision on {machines}", f"{one['decision'] * 1000:.1f} ms", "20 ms")
     yield Row(f"  in {sizes.deployments} MachineDeployments", f"{many['decision'] * 1000:.1f} ms", "20 ms")
     yield Row(f"peak memory with {machines}", f"{one['memory']:.0f} MiB, {one['idle']:.0f} before", "96 MiB")
 

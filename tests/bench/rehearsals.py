@@ -10,7 +10,7 @@ from workflows.rehearse.play import rehearse
 def rehearsals(sizes: Sizes) -> Iterator[Row]:
     rehearse("converged")  # warm up the imports
     taken = computed(lambda: rehearse(sizes.roll), sizes.times)
-    yield Row("rehearsal of a roll of 13 machines", f"{taken:.2f} s", "0.2 s")
+    yield Row("rehearsal of a rollout of 13 machines", f"{taken:.2f} s", "0.2 s")
     stuck = rehearse(sizes.stuck)
     asked = stuck.requests / stuck.simulated_seconds * 60
     yield Row("requests while a machine is stuck for an hour", f"{asked:.1f} a minute", "15 a minute")
