@@ -7,7 +7,11 @@ class Exit(IntEnum):
     """The exit code of a step, a run or a CLI command. Argo retries a step after UNREACHABLE and INTERRUPTED."""
 
     DONE = 0
-    """The rollout is complete, or there was nothing to do (converged, superseded, bootstrapping, scaling)."""
+    """The rollout is complete, or there was nothing to do.
+
+    There is nothing to do if the cluster is up to date, is still being created or is only scaling, or if a newer run
+    supersedes this one.
+    """
     BUG = 1
     """Internal error, or the outcome of the run is unknown."""
     USAGE = 2

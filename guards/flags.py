@@ -43,13 +43,15 @@ _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Paramet
 Model = TypeVar("Model", bound=BaseModel)
 
 DEFAULTS = "defaults"
-"""The key in the `siteValues` YAML for the settings that all clusters inherit.
+"""The key for inherited settings in the YAML of the `siteValues` parameter.
 
-Under `canary`, the same key holds the settings that all pools inherit.
+At the top level, it holds the settings for all clusters. Inside `canary` (soak times and approvals), it holds those for
+all pools.
 """
 ALL_POOLS = "all"
-"""The pool name that means "all pools" under `hooks` in the `siteValues` parameter, which holds per-cluster settings as
-YAML.
+"""The key for hooks that apply to every pool.
+
+It replaces a pool's name under `hooks` in the `siteValues` parameter (the per-cluster settings, as YAML).
 """
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
@@ -122,9 +124,9 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 
 
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the parameters with the empty ones filled in from this Cluster's `siteValues`.
+    """Return the run parameters, with each empty one set to this Cluster's default from the `siteValues` parameter.
 
-    Defaults in the WorkflowTemplate would not work: Argo passes a run's arguments to the entrypoint and the exit
+    Argo's own parameter defaults cannot do this, because Argo passes a run's arguments to the entrypoint and the exit
     handler even if they are empty.
     """
     if not texts.get("siteValues"):

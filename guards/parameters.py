@@ -191,9 +191,9 @@ Period = Annotated[timedelta, BeforeValidator(_duration), AfterValidator(_positi
 
 
 _knob: Any = Field
-"""Pydantic's `Field` without static type checking, so that a default can be a string such as "30s".
+"""An untyped alias of pydantic's `Field`, so that type checkers accept a string default such as "30s" for a duration.
 
-That string is validated like any value that the Workflow passes.
+The default is validated like any value that the Workflow passes.
 """
 
 
@@ -441,7 +441,8 @@ BACKSTOP_KNOBS = _knobs(BackstopParameters)
 """The parameter specifications of the `backstop` command, the periodic resync."""
 
 ROUND_KNOBS = _knobs(RoundParameters)
-"""The parameters of the `round` command, whose pod represents a stage of a machine's replacement in the Argo UI.
+"""The parameters of `python -m guards round`.
 
-Only the WorkflowTemplate calls that command, so it has no flags.
+That command runs in a pod that shows one stage of a machine's replacement in the Argo UI. Only the WorkflowTemplate
+calls it, so it has no flags.
 """

@@ -78,9 +78,9 @@ class Environment:
     readings: Callable[[], Mapping[Check, Reading]] = dict
     """A non-blocking function that returns the latest health check results. A check without a result never passes."""
     tools: Tools = field(default_factory=Tools)
-    """The precondition probes' access to Secrets and to talosctl.
+    """The functions with which precondition probes read Secrets and find talosctl.
 
-    A probe never passes if it needs a Secret or talosctl and that is missing.
+    A probe does not pass if a Secret or talosctl that it needs is unavailable.
     """
 
 
@@ -122,8 +122,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
     """Return the preflight result, or a failure if enforce mode is on but the admission gate is not rejecting requests.
 
-    The gate is tested even if preflight refuses the rollout. A refusal suggests no pause commands, because it assumes
-    that the gate blocks removals.
+    The gate is tested even if preflight has already refused the rollout. That refusal's message assumes that the gate
+    blocks removals, and so does not tell the operator to pause the rollout.
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
@@ -185,10 +185,10 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_report(environment: Environment, parameters: Parameters) -> Result:
-    """Derive the run's result from the nodes in its Argo Workflow's status, then record it on the Cluster and send
-    notifications.
+    """Run the final `report` step: derive the run's result from the Argo Workflow's status, and publish it.
 
-    The Lease is released so that the next run need not wait.
+    The result is recorded as an Event on the Cluster and sent as a notification. The Lease is released so that the next
+    run need not wait.
     """
     result = result_of_run(environment.cluster, environment.clock, parameters)
     failed = ""

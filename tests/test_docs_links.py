@@ -39,7 +39,7 @@ def test_page_named_by_an_earlier_release_exists(name: str) -> None:
 
 
 @pytest.mark.parametrize("stub", STUBS, ids=lambda page: page.name)
-def test_each_redirect_page_has_a_name_that_a_release_prints_and_links_to_the_manual(stub: Path) -> None:
+def test_each_redirect_page_is_mentioned_in_the_output_of_some_release_and_links_to_the_manual(stub: Path) -> None:
     (line,) = stub.read_text(encoding="utf-8").splitlines()
     targets = {ROOT / "docs" / name for name in re.findall(r"\]\(([\w-]+\.md)", line)}
     assert stub.name in RELEASED_PAGES
@@ -48,6 +48,6 @@ def test_each_redirect_page_has_a_name_that_a_release_prints_and_links_to_the_ma
 
 
 @pytest.mark.parametrize("page", MANUAL, ids=lambda page: page.name)
-def test_title_starts_with_the_file_name(page: Path) -> None:
+def test_title_of_each_documentation_page_starts_with_its_file_name(page: Path) -> None:
     title = page.read_text(encoding="utf-8").partition("\n")[0]
     assert title.lower().startswith(f"# {page.stem.replace('-', ' ')}")

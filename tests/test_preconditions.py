@@ -34,7 +34,7 @@ def test_machine_that_becomes_ready_despite_an_injected_hang_is_reported_as_a_te
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_hung_machine_fixed_by_a_reboot_or_by_hand_does_not_count_as_a_fault_of_the_test_cluster(
+def test_hung_machine_that_recovers_by_reboot_or_by_hand_is_not_reported_as_a_broken_test_cluster(
     notes: dict[str, str],
 ) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
@@ -42,13 +42,13 @@ def test_hung_machine_fixed_by_a_reboot_or_by_hand_does_not_count_as_a_fault_of_
     assert "new" in seen.first_ready
 
 
-def test_machine_that_comes_up_without_its_injected_fault_is_reported_as_a_test_cluster_failure() -> None:
+def test_machine_that_becomes_ready_although_it_was_set_up_to_fail_is_a_fault_of_the_test_cluster() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})
 
 
-def test_scenario_gets_three_attempts_with_warnings_if_the_test_cluster_itself_fails() -> None:
+def test_cluster_test_is_tried_three_times_with_warnings_if_its_environment_fails() -> None:
     with pytest.warns(match="waiting for a Node") as told, pytest.raises(LabFailed):
         played_well(lambda: wait_for_lab("a Node", lambda: None, 0))
     assert len(told) == 2

@@ -28,7 +28,7 @@ KINDS: dict[str, Mapping[str, str]] = {
     "Blocked remediation": rules.OBJECTIONS,
     "etcd checks": rules.QUORUM,
 }
-"""Section of docs/rules.md -> its rules and their definitions."""
+"""Maps each section heading of docs/rules.md to the IDs and definitions of the rules in that section."""
 
 END = "<!-- End of the generated part. -->\n"
 """Separates a generated reference from the handwritten sections below it."""

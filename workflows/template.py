@@ -190,10 +190,11 @@ def _workflow_template(site: Site) -> WorkflowTemplate:
 
 
 def _argument(knob: ParameterSpec, site: Site) -> Parameter:
-    """Return a parameter of the template.
+    """Return one argument of the WorkflowTemplate.
 
-    `argo lint` and Argo Server reject `onExit` if a parameter has neither `value` nor `valueFrom`. So a required one
-    refers to a ConfigMap that does not exist: a submitted value overrides it, and without one the run does not start.
+    Every argument needs `value` or `valueFrom`, or else `argo lint` and Argo Server reject the template's `onExit`. A
+    required argument therefore gets a `valueFrom` that names a nonexistent ConfigMap. A submitted value overrides it.
+    Without a submitted value, the run does not start.
     """
     value, meaning, choices = default_of(site, knob), knob.help, knob.choices
     if differs(site, knob):

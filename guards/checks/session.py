@@ -1,4 +1,4 @@
-"""A client with a time limit, and the read-only kubeconfig that connects it to a workload cluster."""
+"""Time-limited Kubernetes API sessions for health checks. Sessions to a workload cluster use a read-only kubeconfig."""
 
 import threading
 from collections.abc import Iterator

@@ -9,17 +9,20 @@ from guards.core.run_state import Rank, RunState
 from guards.core.verdict import Wait
 
 LONGEST_GAP = timedelta(minutes=5)
-"""The longest gap between two pods that counts toward a run's timers.
+"""The most time that a pod restart can add to a run's timers.
 
-The gap lasts from the old pod's last Lease renewal to the new pod's first poll.
+The restart is measured from the old pod's last Lease renewal to the new pod's first poll.
 """
 SHARPEST = timedelta(seconds=30)
-"""The tolerated difference between the clocks of two successive pods of a run.
+"""The most by which a new pod's clock may be behind the Lease renewal time that the run's previous pod wrote.
 
-If a new pod's time is earlier than the last Lease renewal by more than this, its clock is assumed to be different.
+If it is further behind, the two clocks are assumed to disagree.
 """
 UNANSWERED = timedelta(days=14)
-"""How long a suspended run that waits for an operator still counts as active for the CapiRolloutHeld alert."""
+"""The assumed length of a suspension that has no end time, because it waits for an operator.
+
+For this long, the CapiRolloutHeld alert treats the suspended run as active.
+"""
 
 
 def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
@@ -37,7 +40,10 @@ def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
 
 
 def handed_back(memory: RunState, now: datetime) -> RunState:
-    """Return the run state that the `wait` step saves for the next pod, which may be a retry of that step."""
+    """Return the run state that the `wait` step saves when it exits.
+
+    The run's next pod restores it. That pod may be a retry of the `wait` step.
+    """
     kept = suspended(memory, Wait("next", "", until=now), now)
     return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
 
@@ -64,11 +70,13 @@ def same(one: RunState, other: RunState) -> bool:
 
 
 def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
-    """Return the run state for a new pod, adjusted for the gap since the previous pod last renewed the Lease.
+    """Return the saved run state for a new pod, with its timers adjusted for the time in which no pod was polling.
 
-    No pod polled during the gap, and the API server's clock may have been changed. A gap therefore counts as at most
-    LONGEST_GAP and at least zero. All timestamps are shifted by the part that does not count. After such an implausible
-    gap, object ages and the timers for unreachable machines also restart.
+    That gap begins at the previous pod's last Lease renewal. It can be very long or negative, because the API server's
+    clock may have been changed. Only the part between zero and LONGEST_GAP counts, and all timestamps are shifted by
+    the rest.
+
+    After such an implausible gap, object ages and the timers for unreachable machines also restart.
     """
     if memory.suspended_until is not None:
         return replace(memory, suspended_until=None)

@@ -27,7 +27,8 @@ class State(StrEnum):
 class Started:
     """The event that marks the first poll of a step, or of a retry of that step.
 
-    Any machine that has no event with the same timestamp was Ready or already gone.
+    That poll also records an event for each machine that is not Ready. A machine without such an event was therefore
+    Ready or already gone.
     """
 
     type: ClassVar[str] = "start"
@@ -48,7 +49,8 @@ class MachineChanged:
     created: datetime | None = None
     """The Machine's creation time.
 
-    Set with `ready` when a new Machine is first seen Ready, as earlier events may be lost.
+    This field and `ready` are both set in the event for a new Machine that is first seen Ready, because the Machine's
+    earlier events may be lost.
     """
     ready: datetime | None = None
 

@@ -26,7 +26,7 @@ class State(StrEnum):
     INTENDED = "intended"
     """The action was recorded before the call. After a crash, the call may or may not have been sent."""
     SENT = "sent"
-    """The call returned OK, but its effect is not confirmed yet."""
+    """The reboot or delete request returned OK, but its effect is not confirmed yet."""
     UNKNOWN = "unknown"
     """The call was sent, but no response arrived."""
     PROVEN = "proven"
@@ -34,7 +34,7 @@ class State(StrEnum):
     NOT_BACK = "not come back"
     """The machine has been unreachable for `stuckAfter` since its reboot."""
     UNPROVEN = "unproven"
-    """No effect was observed within the confirmation period. The action is not repeated."""
+    """The reboot or delete had no visible effect within the time allowed to confirm it. It is not repeated."""
     REFUSED = "refused"
     """The machine or the API server definitely refused the call, so nothing was done."""
 
@@ -96,15 +96,15 @@ class LastRun:
     generations: Mapping[str, int]
     """Each pool's `metadata.generation` when the run last observed it, by pool UID.
 
-    Only for pools that it supervised.
+    Pools that the run did not monitor are left out.
     """
     exit: int | None
     sentence: str
     at: datetime
     earlier: "LastRun | None" = None
-    """The result of an earlier run that failed.
+    """The result of an older run whose failure is still unresolved.
 
-    It is kept because this run did not supervise all of that run's pools, so the failure is still unresolved.
+    It is kept because the failed run covered a pool that the latest run did not supervise.
     """
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are stored separately from the status message in `sentence`."""
@@ -119,7 +119,7 @@ class Pace:
     starting: timedelta | None
     """The time from the creation of a machine until it is Ready."""
     machines: int
-    """The number of machines from which the typical replacement durations were calculated."""
+    """The sample size: how many of the pool's machines were measured to get these typical durations."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,19 +134,20 @@ class LeaseState:
     outcome: LastRun | None = None
     """The result of the last run."""
     progress_run: str = ""
-    """UID of the Workflow that `progress` belongs to."""
+    """The UID of the Workflow whose run state is saved in the `progress` field."""
     progress_step: str = ""
-    """The step that `progress` belongs to. Each step has its own timers."""
+    """The name of the Workflow step that stored the run state in `progress`. Each step has its own timers."""
     progress: RunState | None = None
     paces: Mapping[str, Pace] = field(default_factory=dict)
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
 
 
 def with_history(memory: RunState, ledger: LeaseState) -> RunState:
-    """Return the run state with two additions from earlier runs: how long replacements took, and the pools whose
-    rollout was never confirmed complete.
+    """Return the run state, extended with data that earlier runs left in the Lease.
 
-    Runs in watch mode store only typical durations (`Pace`). Those are used for pools without measured times.
+    That data is how long each pool's replacements took, and which pools still have a soak time or checks pending from
+    an older release. If a pool has no measured durations, use the typical one (`Pace`), which is all that watch mode
+    stores.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -155,10 +156,9 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the latest failed run that the current run does not resolve, to store as `LastRun.earlier`. None if there
-    is none.
+    """Return the latest failed run that covered a pool outside the current run's `pools` (UIDs), or None.
 
-    A failure stays unresolved if that run had a pool that is not in `pools` (UIDs). `last` is the result stored in the
+    The current run cannot resolve that failure, so it is kept as `LastRun.earlier`. `last` is the result stored in the
     Lease, which may be the current run's own.
     """
     if last is None or last.run == run:

@@ -40,7 +40,9 @@ class MachineFacts:
     updating: str
     """The status of the Machine's running in-place update, in Cluster API's words if any. Empty if none is running."""
     unmet: tuple[str, ...]
-    """Conditions that the run requires and that are not True ("StorageSettled is False: …")."""
+    """A message for each condition in the run parameter `requiredConditions` that is not True on this Machine, such as
+    "StorageSettled is False: …".
+    """
     paused: bool
     resource_version: str
     addresses: tuple[str, ...] = ()
@@ -79,8 +81,9 @@ class MachineFacts:
     awaits_bootstrap_data: bool = False
     """Whether the bootstrap provider has yet to generate the Machine's configuration."""
     cause: str = ""
-    """Cluster API's message for the first provisioning stage not yet reached: bootstrap data,
-    infrastructure or Ready.
+    """Cluster API's message about why the Machine is not Ready yet.
+
+    It comes from the first stage that is incomplete, in this order: bootstrap data, infrastructure, Ready.
     """
     node_ready: Ready = Ready.UNKNOWN
     """The Node's own Ready condition, without pressure and readiness gates."""
@@ -96,13 +99,16 @@ class MachineFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Machine(MachineFacts):
-    """A Machine with the Cluster's label, extended with facts derived from related objects."""
+    """One Machine that carries this Cluster's name label.
+
+    It adds facts derived from other objects, such as its pool, to the Machine's own facts.
+    """
 
     scope: Role
     pool: str
-    """The name of the control plane or MachineDeployment that owns the Machine, as verified.
+    """The name of the control plane or MachineDeployment that the Machine's owner references lead to.
 
-    Empty if it is orphaned.
+    Empty if the Machine is orphaned.
     """
     foreign: str
     """The reason why the Machine belongs to no pool, such as "has no owner" or "is owned by X".
@@ -240,7 +246,10 @@ class Pool:
     from_topology: bool = False
     """Whether the topology controller writes the pool's spec, from the Cluster and its ClusterClass."""
     pending: str = ""
-    """An upgrade that the topology controller has yet to apply. The pool is then unfinished, but not rolling."""
+    """A description of an upgrade that Cluster API's topology controller has not yet applied to this pool.
+
+    While it is set, the pool does not count as finished, although it is not rolling out.
+    """
     remediating: tuple[str, ...] = ()
     """The Machines that the control-plane provider is replacing because they failed a MachineHealthCheck.
 
@@ -269,7 +278,9 @@ class Topology:
 
     version: str
     step: str
-    """The control plane's current target version in a chained upgrade. Empty if there is none."""
+    """The Kubernetes version that the control plane is moving to next, when Cluster API upgrades through several minor
+    versions in turn. Otherwise empty.
+    """
     following: frozenset[str]
     """The names of the MachineDeployments in `spec.topology` whose upgrade is not deferred."""
     unapplied: str
@@ -300,7 +311,7 @@ class ClusterFacts:
     control_plane_replicas: int | None = None
     """The control plane's desired replica count according to the Cluster's status, or None if it is not reported.
 
-    `control_plane_up_to_date` is the up-to-date count.
+    The next field, `control_plane_up_to_date`, holds how many replicas the same status reports as up to date.
     """
     control_plane_up_to_date: int | None = None
 

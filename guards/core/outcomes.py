@@ -19,14 +19,14 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """A precondition that has not passed."""
+    """The result of a precondition that did not pass for a pool."""
 
     rule: RuleId
     status: Status
     pool: str
     """The pool for which the precondition was evaluated, as `Kind name`."""
     name: str
-    """The name of the offending object, which a waiver `RULE/NAME` matches."""
+    """The name of the object that the precondition failed on. A user can waive it as `RULE/NAME`."""
     text: str
     """A message with the object, the cause and the fix.
 
@@ -38,10 +38,12 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Probed:
-    """The latest results of the precondition probes."""
+    """The latest results of the probes that test a rollout's preconditions, such as whether the
+    machine image exists.
+    """
 
     at: datetime | None = None
-    """The `taken_at` of the poll for which the probes were evaluated."""
+    """The time of the poll at which the preconditions were evaluated. None if they have not been evaluated yet."""
     outcomes: Mapping[Probe, tuple[Outcome, ...]] = field(default_factory=dict)
     """The outcomes of each evaluated probe.
 

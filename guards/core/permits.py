@@ -22,15 +22,20 @@ class Permit:
     name: str
     uid: str
     generation: int | None = None
-    """MachineSet only: its generation. The permitted write increments it, so the permit cannot be used twice."""
+    """The MachineSet's `metadata.generation`. None in a permit for a Machine.
+
+    The permitted scale-down increments the generation, so the permit cannot be used twice.
+    """
     floor: int | None = None
     """MachineSet only: the lowest `spec.replicas` that the write may set."""
     granted_at: datetime | None = field(default=None, compare=False)
     revoked_at: datetime | None = field(default=None, compare=False)
     ready: int | None = None
-    """The MachineSet's `status.readyReplicas` for which the permit is valid. None for a Machine's permit.
+    """The number of Ready replicas that the MachineSet must have for this permit to be valid. None for a Machine's
+    permit.
 
-    If a machine fails or recovers, the controller would remove a different machine, so the permit must not apply.
+    A different number means that a machine has failed or recovered. The controller might then remove a machine other
+    than the intended one.
     """
 
     def __str__(self) -> str:
@@ -71,9 +76,9 @@ class Gate:
     """Why the RolloutPermit does not exist; empty if it does."""
     records: Records = field(default_factory=Records)
     current_sets: Mapping[str, str] = field(default_factory=dict)
-    """The name of each MachineDeployment's up-to-date MachineSet, by MachineDeployment name.
+    """For each MachineDeployment that has a permit, the name of its up-to-date MachineSet, by MachineDeployment name.
 
-    While a permit is pending, the admission policy lets no other MachineSet become the latest revision.
+    While the permit is outstanding, the admission policy lets no other MachineSet become the latest revision.
     """
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

@@ -41,9 +41,9 @@ class Poll(Facts):
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
-        """Return the run's scopes (control plane, then workers) up to and including `scope`.
+        """Return the scopes of this run in rollout order (control plane, then workers), ending with `scope`.
 
-        The workers depend on the earlier scope, because MachineSets wait for a stable control plane.
+        The workers depend on the control plane, because MachineSets wait until it is stable.
         """
         return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
 
@@ -76,7 +76,8 @@ class Poll(Facts):
         """Return the MachineDeployments that the run skips for now, because they are paused or have an unsupported
         strategy.
 
-        Such a pool blocks the run only once it has work left and no other pool can make progress.
+        If such a pool still has work left when no other pool can make progress, it is no longer skipped and blocks the
+        run.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
@@ -160,7 +161,9 @@ def may_be_starting(machine: Machine, poll: Poll) -> bool:
 
 
 def is_hidden(machine: Machine) -> bool:
-    """Return whether the machine's status is unknown at this poll, because it is stale or in an older format."""
+    """Return whether the machine's current state is unknown, because its status is stale or has only Cluster API's
+    old-format conditions.
+    """
     return machine.stale or machine.unread
 
 
@@ -216,7 +219,7 @@ def may_serve(machine: Machine) -> bool:
 def seen_available(snapshot: Snapshot) -> frozenset[str]:
     """Return the UIDs of the available machines.
 
-    Callers use it to skip these machines, which at most polls are nearly all of them.
+    These are usually nearly all machines, so callers that look for problems save work by skipping them.
     """
     return snapshot.once(_available)
 

@@ -8,7 +8,7 @@ INTERVAL = timedelta(seconds=5)
 FRESH = timedelta(seconds=30)
 """How long a health check's result stays valid, counted from the start of its evaluation.
 
-It allows for two evaluations that time out, the pause between them and a margin.
+The value is long enough for two evaluations that both time out, plus the INTERVAL between them and a margin.
 """
 
 
@@ -36,9 +36,9 @@ class Reading:
 
 
 def after(before: Reading | None, new: Reading, passed: bool, now: datetime, server_ahead: timedelta) -> Reading:
-    """Return the health check's new reading, including since when the check has been passing.
+    """Return the health check result `new`, with the time since which the check has been passing filled in.
 
-    That time carries over from `before` if both readings passed and `before` has not expired.
+    That time is copied from the previous result, `before`, if both results passed and `before` has not expired.
     """
     if not passed:
         return replace(new, passed=before.passed if before else None)

@@ -9,7 +9,7 @@ from guards.parameters import Role, Scope
 
 
 class Cause(StrEnum):
-    """How the machine removal that started a replacement came about: permitted, unpermitted or inferred."""
+    """How a machine replacement began: with a permit, without one, or unobserved by any run."""
 
     PERMIT = "permit"
     UNPERMITTED = "unpermitted"
@@ -34,7 +34,8 @@ class Departure:
 class Replacement:
     """The record of one machine's replacement.
 
-    It lasts from the permit to remove the old machine until the new one has passed its soak time and health checks.
+    It is created when the old machine's removal is permitted. It is kept until the new machine has passed its soak time
+    and health checks.
     """
 
     name: str
@@ -60,9 +61,12 @@ class Replacement:
     in_place: bool = False
     """Whether the successor is a Machine that was updated in place."""
     scale_down: bool = False
-    """Whether the replica was removed by a scale-down, so that there is no successor."""
+    """Whether the old Machine was removed by a scale-down, so that no new Machine replaces it."""
     was_ready: bool = False
-    """Whether the new Machine's Node was ever Ready, or might have been. If so, it may hold data."""
+    """Whether the new Machine's Node has ever been Ready, in which case it may hold data.
+
+    Also True if that cannot be ruled out.
+    """
     node_changed_at: datetime | None = None
     """The `lastTransitionTime` of the new Node's Ready condition, recorded while that Node has never been Ready.
 
@@ -74,12 +78,12 @@ class Replacement:
     The soak time and the health checks' `stableFor` periods start then. None while it is missing or unavailable.
     """
     permitted: Departure | None = None
-    """The values to pass later to the `afterMachine` hooks of the Machine whose removal is permitted but has not begun.
+    """The input for the `afterMachine` hooks, saved between granting a Machine's permit and the start of its removal.
 
-    None if there is no such Machine or no such hook.
+    None if no removal is in that stage, or if there is no such hook.
     """
     pending: tuple[Departure, ...] = ()
-    """The departed Machines whose `afterMachine` hooks have not succeeded."""
+    """The removed Machines whose `afterMachine` hooks have yet to succeed."""
     waiting_for: str = ""
     """A description of what the replacement is waiting for, for display only."""
 
@@ -99,15 +103,16 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """A Cluster's unfinished machine replacements, and its last known Machines, which reveal when another replacement
-    starts.
+    """A Cluster's unfinished machine replacements, and its last known Machines.
+
+    When one of those Machines disappears, a new replacement is recorded.
     """
 
     replacements: tuple[Replacement, ...] = ()
     roster: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The Machines that may have data on their disks, for each pool.
+    """Each pool's last known Machines that may have data on their disks.
 
-    When a Machine disappears from this set, a record is created to track its replacement.
+    If one of them later disappears, a record is created to track its replacement.
     """
     cluster_uid: str = ""
     """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""

@@ -27,21 +27,22 @@ class Round:
     since: datetime | None = None
     """The time at which the current stage of the machine's replacement began, by the API server's clock.
 
-    It is cleared after the last stage, as are `stages` and `calls`.
+    None after the last stage, when the fields `stages` and `calls` are emptied too.
     """
     record: str = ""
     """The name of the machine's replacement record in the RolloutPermit. Empty until its removal has begun."""
     stages: tuple[Stage, ...] = ()
     """The optional stages of the replacement, such as soak or checks, that appear as separate Argo Workflow nodes."""
     calls: Mapping[Phase, str] = field(default_factory=dict)
-    """The hooks to run now for this machine, by hook phase such as `beforeMachine`.
+    """The hooks to run now for this machine, keyed by hook phase such as `beforeMachine`.
 
-    Each value holds the hooks' names and inputs, encoded by `guards.shared.hooks.encode_call`.
+    Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
     abandoned: str = ""
-    """The reason why this machine's Workflow steps ended before its replacement was complete. Empty if they did not.
+    """The reason why the Workflow steps for this machine were ended before its replacement was complete. Empty if they
+    were not.
 
-    For example, another machine now goes first.
+    For example, a different machine must now be replaced first.
     """
 
     @property
@@ -66,12 +67,15 @@ class Display:
     """The state of the per-machine steps (rounds) and their hooks, as read from the run's Argo Workflow."""
 
     active: bool = False
-    """Whether the Workflow is running the per-machine steps that accompany the `control-plane` or `workers` step.
+    """Whether the Workflow is running the steps that show each machine's replacement and call its hooks.
 
-    Hooks cannot run without them.
+    They run alongside the `control-plane` or `workers` step. Hooks cannot run without them.
     """
     shown: int = 0
-    """The sequence number of the latest machine replacement for which Argo has created Workflow steps."""
+    """The number of the latest machine replacement that the Argo Workflow shows as steps.
+
+    Replacements are numbered in order.
+    """
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
     """The sequence numbers of the machine replacements that the Argo Workflow shows as failed.

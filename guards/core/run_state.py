@@ -43,7 +43,7 @@ class Streak:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The time and description of a scope's latest milestone."""
+    """The most recent progress in the control plane's or the workers' rollout: when it happened, and what it was."""
 
     at: datetime
     what: str
@@ -89,33 +89,36 @@ class Handover:
     since: datetime
     """The time at which the deletion began, on the pod's clock."""
     inferred: bool = False
-    """Whether this overlap of a deleting and a starting machine was not observed, but inferred from stale conditions
-    during an outage.
+    """True if the run did not see one machine deleting while another was starting, but inferred it from stale
+    conditions during an outage.
 
-    In that case `deleting` is empty if the deleted machine was already gone.
+    The field `deleting` is then empty if the deleted machine was already gone.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class Attempts:
-    """The counters that detect a replacement loop in one pool.
+    """The counters that detect when a pool keeps replacing machines without its rollout making progress.
 
-    They record the furthest that the rollout has got, and how many machines were created or updated since then.
+    They record the best progress so far, and how many machines have been created or updated since it was reached.
     """
 
     revision: str
-    """The pool's generation and current MachineSet, which identify the rollout's target."""
+    """A string that identifies the spec that the pool is rolling out, made of its generation and its current
+    MachineSet.
+    """
     backlog: int
-    """The smallest backlog that the pool has had so far.
+    """The least amount of work that this pool's rollout has had left at any poll so far.
 
-    The backlog is the number of outdated machines, plus the replicas that have no Ready, up-to-date machine.
+    The work left is the sum of two counts: outdated machines, and replicas that lack a Ready, up-to-date machine.
     """
     created: int = 0
-    """The number of new machines tried since the pool's rollout last advanced, including those that
-    were starting then.
+    """The number of new machines created since the pool's rollout last made progress.
+
+    Machines that were still starting at that moment count too.
     """
     updates: int = 0
-    """The number of polls that saw an in-place update start or end since the pool's rollout last made progress."""
+    """How many polls have seen an in-place update start or end. Reset whenever the pool's rollout advances."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +132,12 @@ class Pin:
     replicas: int
     strategy: Strategy
     template: str = ""
-    """The pool's template fingerprint (`Pool.template`). Set in enforce mode only."""
+    """The hash of the pool's machine template (`Pool.template`) at the run's first poll.
+
+    Empty in watch mode, and for a pool that appeared later.
+    """
     idle: bool = False
-    """True if none of the pool's machines has needed replacement since the run began."""
+    """True if this pool has had no machine to replace at any time since the run began."""
     unfilled: int = 0
     """The number of replicas added by a scale-up that have not had a Ready machine yet."""
 
@@ -176,7 +182,10 @@ class RunState:
     at its last jump.
     """
     ages_since: datetime | None = lasting(default=None)
-    """The time of the latest clock jump. Ages derived from server timestamps are capped at the time since then."""
+    """The time at which the API server's clock last jumped.
+
+    No server timestamp counts as older than this, so that a jump does not make objects look old.
+    """
     jumping_since: datetime | None = lasting(default=None)
     calm: Streak | None = passing(default=None)
     """The consecutive polls since the API server's clock last jumped.
@@ -192,10 +201,10 @@ class RunState:
     unavailable: frozenset[str] = lasting(default=frozenset())
     """The UIDs of the machines that were unavailable when their status was last known."""
     good_at: datetime | None = lasting(moves=True, server_time=True, default=None)
-    """The time of the last poll outside an outage, on the API server's clock."""
+    """The time of the last poll at which the workload cluster's API had no outage, on the API server's clock."""
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """The streak of polls that have reached the workload cluster after an outage.
+    """Since when, and for how many polls in a row, the workload cluster has been reachable again after an outage.
 
     Kept until the outage counts as over.
     """
@@ -208,20 +217,23 @@ class RunState:
     down_since: Mapping[str, datetime] = lasting(default_factory=dict)
     """The time since which each machine has been continuously observed as not Ready, by UID."""
     down_before: frozenset[str] = lasting(default=frozenset())
-    """The UIDs of the machines that were down, and not merely starting, at the run's first poll."""
+    """The UIDs of the machines that were already down when the run began.
+
+    Machines that were only starting are excluded.
+    """
     silent_since: Mapping[str, datetime] = lasting(default_factory=dict)
     """The time since which each machine has failed to answer every Talos API query, by Machine UID."""
     asked_at: datetime | None = passing(default=None)
     """The time of the latest round of Talos API queries."""
     updated: frozenset[Scope] = lasting(default=frozenset())
-    """The scopes in which a machine was being updated in place at any poll of this run."""
+    """The scopes (control plane, workers) in which this run has seen an in-place update of a machine."""
     update_seen_at: datetime | None = lasting(server_time=True, default=None)
     """The time of the latest start or end of an in-place update that this run has seen."""
     progress: Mapping[Scope, Progress] = lasting(default_factory=dict)
     pinned: Mapping[str, Pin] = lasting(default_factory=dict)
     """The generation, replicas and strategy recorded for each pool, by pool UID, to detect changes during the run."""
     attempts: Mapping[str, Attempts] = lasting(default_factory=dict)
-    """The replacement attempts of each pool, by pool UID."""
+    """The counters that detect a pool that keeps replacing machines without making progress, by pool UID."""
 
     # deliberate waits (guards.core.rollout.rules.waiting)
     waits: tuple[Wait, ...] = lasting(moves=True, server_time=True, default=())
@@ -236,9 +248,10 @@ class RunState:
     excluding the current one.
     """
     unconfirmed: frozenset[str] = lasting(default=frozenset())
-    """The UIDs of the pools whose soak time or checks were left pending by an older version of this tool.
+    """The UIDs of the pools whose soak time or health checks were unfinished when an older version of this tool last
+    ran.
 
-    That version stored no replacement records.
+    That version did not record individual replacements, so only the pool is known.
     """
     held_since: datetime | None = lasting(server_time=True, default=None)
     """The time since which the run has been blocked by something that may need an operator.
@@ -246,9 +259,10 @@ class RunState:
     See guards.core.rollout.tracking.attention.
     """
     stable_at: datetime | None = passing(default=None)
-    """The time at which the health checks were originally expected to complete `stableFor`, on the API server's clock.
+    """The time at which the health checks will have passed for `stableFor`, as first predicted, on the API server's
+    clock.
 
-    A later end shows that the `stableFor` period has restarted.
+    If a new prediction is later than this, the `stableFor` period has restarted.
     """
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
     """For each health check with `skipForRepair`, the start and end of the latest period in which it kept passing."""
@@ -262,28 +276,33 @@ class RunState:
     guards.core.rollout.standby.
     """
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
-    """For each replacement Machine, the last time a poll confirmed that it had not yet been Ready.
+    """For each new Machine that has never been Ready, the time of the last poll that confirmed this.
 
     See guards.core.gate.tracking.
     """
     control_plane_size: int = lasting(default=0)
-    """The largest number of machines seen in a control plane of an unsupported kind."""
+    """The largest number of machines seen in a control plane whose kind this tool does not support.
+
+    It stands in for the desired replica count if the Cluster's status reports none.
+    """
     workflow: WorkflowState = passing(default=WorkflowState())
     replacing_since: Mapping[str, datetime] = lasting(server_time=True, default_factory=dict)
-    """The time at which each pool's current machine replacement began with the old machine's removal, by pool UID."""
+    """When each pool began to remove the machine that it is now replacing, by pool UID."""
     replacement_times: Mapping[str, tuple[timedelta, ...]] = lasting(default_factory=dict)
     """The durations of each pool's latest replacements, keyed by `Kind name`. The next run inherits them."""
     observes: bool = passing(default=False)
-    """True if a read-only CLI command built this state.
+    """True if a read-only CLI command built this run state, rather than a workflow step.
 
-    Such a command shows the delays that the run stored in `waits`, and does not evaluate them again.
+    Such a command does not work out what the run is waiting for. It shows what the run itself stored in the `waits`
+    field.
     """
 
     # rounds (guards.core.rollout.agenda)
     rounds: tuple[Round, ...] = lasting(server_time=True, default=())
     rounds_ended: bool = lasting(default=False)
-    """Whether the step that supervises the rollout is about to exit, so that no more machines get their own Workflow
-    steps.
+    """Whether the Workflow should stop adding a group of steps for each replaced machine.
+
+    Set when the step that supervises the rollout is about to exit.
     """
 
     # notifications and counters
@@ -310,14 +329,17 @@ class RunState:
     steady: Streak | None = passing(default=None)
     """The current series of polls without an outage or a clock jump. Remediation waits until it is long enough."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """How long each condition that must last for several polls has been true.
+    """How long each debounced condition has been true. Such a condition takes effect only after several polls in a row.
 
     The key is the condition's name and the budget or scope that it concerns. See guards.core.rollout.tracking.debounce.
     """
 
 
 def acted(memory: RunState, scope: Scope, now: datetime, what: str) -> RunState:
-    """Record a remediation action as progress, so that it gets as much time to take effect as any other milestone."""
+    """Record a reboot or delete as progress.
+
+    This restarts the progress timeout, so the action has time to take effect.
+    """
     return replace(memory, progress={**memory.progress, scope: Progress(now, what)}, attempts={})
 
 

@@ -52,7 +52,7 @@ class Wait:
     rule: RuleId
     reason: str
     seen: str = ""
-    """The observed value behind the wait, such as a health check's output, for the status message."""
+    """Details of why the run is waiting, such as a health check's output. Shown in the status message."""
     until: datetime | None = None
     """The time at which the wait ends on the API server's clock. None if unknown."""
     suspends: bool = False
@@ -61,17 +61,18 @@ class Wait:
     The suspension lasts until the time in `until`. If that is None, it lasts until the Workflow is resumed.
     """
     key: str = ""
-    """The key that deduplicates notifications about this wait. If empty, a key is derived from the next removal.
+    """The key that prevents duplicate notifications about this delay. If empty, one is derived from the next machine
+    removal.
 
-    If the run waits for approval, the key also states what resuming the Workflow approves: a space-separated list of
-    `spec:approval point` entries.
+    For a manual approval, the key also records what is being approved. It is then a space-separated list of entries,
+    each with a spec and an approval point joined by a colon.
     """
     command: str = ""
     """A command that an operator can run to end the wait."""
     pool: str = ""
-    """The pool that is waiting, as `Kind name`.
+    """The pool whose rollout is delayed, as `Kind name`.
 
-    The function `guards.core.gate.waits.waits` sets this field and `before` after the Wait is created.
+    `guards.core.gate.waits.waits` fills in the fields `pool` and `before` after the Wait is created.
     """
     before: str = ""
     """The names of the machines whose removal is delayed.
@@ -136,9 +137,9 @@ class Verdict:
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout. They are not part of `sentence`."""
     suspension: Wait | None = None
-    """The wait, such as a pending approval, for which the run is to be suspended.
+    """The reason for suspending the run, such as a pending approval. None if the run is not to be suspended.
 
-    Set if the step exits with code 0 although its rollout is unfinished.
+    If it is set, the step exits with code 0 although its rollout is unfinished.
     """
 
 
@@ -149,9 +150,9 @@ class Result:
     exit: Exit
     sentence: str
     decision: Decision | None = None
-    """The decision of the preflight step, such as `converged`.
+    """The preflight step's decision on whether to roll out, such as `converged` if the cluster is already up to date.
 
-    In the result of a whole run, it is the reason why there was nothing to do, or None if the run supervised a rollout.
+    The result of a whole run has a decision only if there was nothing to roll out.
     """
     seen_at: datetime | None = None
     """The time of the poll that produced this result, or None if there was no poll."""
@@ -161,9 +162,9 @@ class Result:
     They are not part of `sentence`, except in the result that `run_step` returns.
     """
     suspension: Wait | None = None
-    """The reason to suspend the run and repeat the step later.
+    """The reason why the run must be suspended, or None.
 
-    Set if the step exited with code 0 without finishing its work.
+    If it is set, the step has exited with code 0 before finishing its work, and runs again after the suspension.
     """
     resume_in: timedelta | None = None
     """The duration of the suspension. None if an operator must end it."""

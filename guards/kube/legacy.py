@@ -87,8 +87,8 @@ class _Machines:
 
     scopes: set[str]
     rolled: set[str]
-    """The scopes (control plane, workers or cluster) for which an earlier release's log lines name
-    a deleting machine.
+    """The scopes (control plane, workers or cluster) in which a machine was being deleted, according to the log of an
+    earlier release.
     """
     old: set[str]
     provisioned: set[str]

@@ -11,15 +11,20 @@ from guards.shared.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
-"""The status fields sent in the dry-run update that tests whether the admission policy is active.
+"""The RolloutPermit status fields that a dry-run update sends to test whether the admission policy is active.
 
-`currentSets` detects an outdated CRD: one that rejects or prunes this field cannot store replacement records either.
+`currentSets` is included to detect an outdated CRD. A CRD that rejects or prunes this field cannot store replacement
+records either.
 """
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
 
 def read_gate(cluster: ManagementCluster, namespace: str, cluster_name: str) -> Gate:
-    """Return the Cluster's gate. A missing object or CRD sets `Gate.missing`; other failures raise KubeError."""
+    """Fetch and parse the Cluster's RolloutPermit.
+
+    If the object or its CRD does not exist, the result's `missing` field gives the reason. Other failures raise
+    KubeError.
+    """
     name = permit_name(cluster_name)
     try:
         return parse_gate(cluster.get(ROLLOUT_PERMIT, namespace, name))
@@ -120,12 +125,13 @@ def with_status(gate: Gate, fields: Object) -> Object:
 
 
 def probe(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> str | None:
-    """Test the admission policy with a dry-run write. Return None if the policy is active, or else the problem.
+    """Test with a dry-run write whether the admission policy is active. Return None if it is, or else a problem
+    message.
 
-    An active policy rejects the write, and its message quotes the resourceVersion of the RolloutPermit that it sees. If
-    `deletes` is set, the policy must also gate Machine deletions by the control-plane provider.
+    An active policy rejects the write, and quotes the resourceVersion of the RolloutPermit that it sees. With
+    `deletes`, the test also requires that the policy checks Machine deletions by the control-plane provider.
 
-    Raises KubeError. Raises Conflict if the RolloutPermit has changed since `gate` was read.
+    Raises Conflict if the RolloutPermit has changed since `gate` was read, and KubeError for other API failures.
     """
     if gate.missing:
         return gate.missing

@@ -19,15 +19,15 @@ progress.
 This limit and WATCHES together allow at most 150 lists and watches in ten minutes.
 """
 WATCHES = (8, 2)
-"""The (burst, per minute) limit for new watches.
+"""The rate limit for opening watches, as (burst size, requests per minute).
 
-Each kind needs one every five to ten minutes, but a proxy may end them after seconds.
+Normally each kind's watch is reopened every five to ten minutes, but a proxy may close watches after seconds.
 """
 FOR_A_PERSON = (100, 120)
-"""The rate limit for API requests of the CLI's `watch` command, as (burst, requests per minute).
+"""The rate limit for the API requests of the CLI's `watch` command, as (burst size, requests per minute).
 
-The allowance is refilled whenever a machine makes progress. Watch events arrive in bursts, and the last one matters
-most.
+The full burst is available again whenever a machine makes progress. The reason is that watch events arrive in bursts,
+and the last one matters most.
 """
 
 

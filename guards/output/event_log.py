@@ -20,9 +20,10 @@ from guards.shared.text import all_or_none, cut, printable
 
 OUTPUT = "events"
 FINAL, RETRIED = 72 * 1024, 12 * 1024
-"""The size limits in bytes for the events of a step's last attempt, and of an attempt that Argo will retry.
+"""Size limits in bytes for a step's `events` output, not counting the `end` event.
 
-The `end` event is not counted. The second limit is smaller, because Argo keeps up to 50 retried attempts.
+FINAL applies to the step's last attempt, and RETRIED to an attempt that Argo will retry. RETRIED is smaller because
+Argo keeps up to 50 such attempts.
 """
 
 SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}

@@ -101,19 +101,19 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Choose the pending approval to cancel when the `wait` step exits.
+        """Record that a pending approval request is to be cancelled when the `wait` step exits.
 
-        `approval` is the ID of its Argo node, which then ends without counting as approved. Empty to cancel none.
+        `approval` is the ID of the request's Argo node, or empty to cancel nothing. The node then ends without counting
+        as approved.
         """
         self._release = approval
 
     @property
     def released(self) -> str:
-        """Return the step's `released` output: the ID of the Argo Suspend node that should stop waiting for an
-        approval.
+        """Return the step's `released` output: the ID of an Argo Suspend node whose approval request is withdrawn.
 
-        Ending it this way approves nothing. The output is empty if Argo will retry the step, so that the approval stays
-        pending.
+        That node then ends, without counting as approved. The output is empty if Argo will retry the step, so that the
+        approval stays pending.
         """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 

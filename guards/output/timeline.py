@@ -43,7 +43,9 @@ class Excerpt(Generic[T]):
             self.left_out += 1
 
     def items(self, *marker: T) -> list[T]:
-        """Return the kept items, with `marker` in place of those left out."""
+        """Return the first and the last items of the sequence, with `marker` between them in place
+        of the dropped ones.
+        """
         return [*self._first, *marker, *(item for item, _ in self._last)]
 
 

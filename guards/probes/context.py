@@ -62,7 +62,7 @@ class Context:
         return self.snapshot.cluster.namespace
 
     def once(self, read: Callable[["Context"], T]) -> T:
-        """Return the result of `read`, which is called once for all pools."""
+        """Call `read` with this context and cache its result, so that all pools share one call."""
         return self.shared(read, lambda: read(self))
 
     def listed(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:

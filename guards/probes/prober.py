@@ -1,4 +1,7 @@
-"""Evaluate the precondition probes when their results can matter, and add the results to each poll."""
+"""Run the precondition checks (probes), and add their results to each poll.
+
+Results are reused between polls, until they may be out of date or a permit is about to be granted.
+"""
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
@@ -31,9 +34,10 @@ _MODULES = {
 
 @dataclass
 class Prober:
-    """Runs the precondition probes when needed, and caches their results between polls.
+    """An evaluator that runs the precondition probes when needed, and caches their results between polls.
 
-    Raises Unauthenticated and WentBack, as a poll does. Not thread-safe.
+    Like a poll, it raises Unauthenticated for invalid credentials, and WentBack if the API server's etcd seems to have
+    been restored. Not thread-safe.
     """
 
     cluster: ManagementCluster
@@ -61,10 +65,10 @@ class Prober:
         return replace(snapshot, probed=self._latest)
 
     def _is_due(self, snapshot: Snapshot) -> bool:
-        """Return whether the precondition probes should run again.
+        """Return whether the preconditions should be evaluated again.
 
-        Their results must be older than RECHECK. In addition, either a precondition is unmet and may have been fixed
-        since, or a permit is still unused and a precondition may have failed since.
+        That is so if the results are older than RECHECK and a change would matter. A change matters while a
+        precondition is unmet (it may have been fixed) or a permit is unused (a precondition may have failed).
         """
         found = (each for group in self._latest.outcomes.values() for each in group)
         waivers = self.parameters.waive
@@ -93,8 +97,8 @@ def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Out
 def _unknown(probe: Probe, context: Context, pool: Pool, error: KubeError) -> Outcome:
     """Return an UNKNOWN precondition result for a probe that failed with an API error.
 
-    The result names the first of the probe's rules that is not waived, if there is one. None of its rules was
-    evaluated, so waiving one of them must not hide the failure.
+    A probe covers several rules, and the error left all of them unevaluated. The result is reported under the first
+    rule that the user has not waived, if any, so that waiving one rule does not hide the error.
     """
     rules, waivers = RULES_OF[probe], context.parameters.waive
     rule = next((each for each in rules if not is_waived(waivers, each, pool.name)), rules[0])

@@ -82,7 +82,7 @@ def _server(item: Object) -> _Server:
 def _has_bmc_credentials(item: Object) -> bool:
     """Return whether the Server has a BMC user and password.
 
-    The fields are read with `at`, which, unlike the typed readers, quotes no value in its errors.
+    The helper `at` reads them, because it never puts a field's value into an error message.
     """
     return all(at(item, "spec", "bmc", each) or at(item, "spec", "bmc", f"{each}From") for each in ("user", "pass"))
 
@@ -94,9 +94,10 @@ def _members(item: Object) -> frozenset[str] | None:
 
 
 def _template(spec: Object, servers: Mapping[str, _Server], classes: Mapping[str, frozenset[str] | None]) -> Template:
-    """Return which Servers a MetalMachine with this spec cannot use, and why.
+    """Return the Sidero Servers that cannot host a MetalMachine with this spec, each with the reason.
 
-    `serverRef` takes precedence over `serverClassRef`, and ignores cordons.
+    `serverRef` takes precedence over `serverClassRef`. A Server that `serverRef` names is usable even if it is
+    cordoned.
     """
     pinned, wanted = (printable(text(spec, each, "name"), 253) for each in ("serverRef", "serverClassRef"))
     members = frozenset({pinned}) if pinned else classes.get(wanted, frozenset())

@@ -1,4 +1,4 @@
-"""Probe: a pool's Talos machine configuration renders as the bootstrap provider renders it, and validates.
+"""Check a pool's Talos machine configuration: render it the way the bootstrap provider does, then validate it.
 
 Source: reconcileGenerate in controllers/talosconfig_controller.go of the bootstrap provider.
 """
@@ -132,7 +132,10 @@ def _validated(talosctl: Talosctl, source: _Source) -> Verdict:
 
 
 def _patches(source: _Source, *, hostname_document: bool) -> Iterator[tuple[str, str]]:
-    """Yield the name and text of each patch in the provider's order, including what the provider itself sets."""
+    """Yield the name and text of each config patch, in the order in which the bootstrap provider applies them.
+
+    The cluster network and hostname, which the provider sets itself, are included as patches too.
+    """
     spec = source.spec
     generated = text(spec, "generateType") != "none"
     sets_hostname = generated and bool(text(spec, "hostname", "source"))

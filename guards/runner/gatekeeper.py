@@ -57,9 +57,10 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """The last value that this pod published for the CapiRolloutNeedsAttention alert: when the run began to wait.
+    """A cache of the last value that this pod wrote to the Lease behind the CapiRolloutNeedsAttention alert.
 
-    The value is stored in the alert's Lease. The list has one item, or none if this pod has published nothing.
+    The value is the time at which the run began to wait, or None to clear the alert. It is wrapped in a list so that an
+    empty list can mean that nothing has been written yet.
     """
     _unpermitted: set[str] = field(default_factory=set)
 
@@ -109,9 +110,9 @@ class Gatekeeper:
             self._publish_attention(poll.memory.held_since)
 
     def _reconcile(self, poll: Poll) -> bool:
-        """Grant or revoke permits with at most one write.
+        """Grant or revoke permits, with at most one write to the RolloutPermit.
 
-        Return True if all objects must be relisted before a grant.
+        Return True if a permit is still to be granted, but all objects must first be read again from the API server.
         """
         permits, active = wanted(poll, self.session.step), set(outstanding(poll.snapshot))
         lacking, gate = not active.issuperset(permits), gate_of(poll.snapshot)

@@ -53,7 +53,10 @@ class Poller:
     """Exit codes of the errors seen during the current outage."""
 
     def poll(self, *, whole: bool = False) -> Snapshot:
-        """Return the next snapshot, retrying through outages. With `whole`, relist every kind."""
+        """Read the cluster and return a snapshot, retrying during API outages.
+
+        With `whole`, list all Kubernetes kinds again, not only those that a watch reported as changed.
+        """
         snapshot = self.reachable(self.relist if whole else lambda: self._probed(self.observer.poll(self._changed)))
         self._changed = frozenset()
         return snapshot

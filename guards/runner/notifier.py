@@ -121,9 +121,9 @@ class Notifier:
             self._session.renew_and_store(poll)
 
     def end(self, poll: Poll, result: Result) -> None:
-        """Send the run's result if this step ended the run and stored that in the Lease.
+        """Send the notification with the run's result, if this step ended the run and recorded that in the Lease.
 
-        Otherwise `report` sends it.
+        Otherwise the Workflow's final `report` step sends it.
         """
         if has_ended(self._session.fence.ledger, self._session.parameters.workflow_uid):
             self._tell(poll, last_message(poll.parameters, result, poll.now))
@@ -145,7 +145,7 @@ class Notifier:
         return poll
 
     def _refresh(self, now: datetime, message: Message) -> None:
-        """Send an alert that is still active again, once a minute. The Lease is not written for that."""
+        """Resend a still active alert to Alertmanager once a minute, without recording that in the Lease."""
         last = self._sent_at.get(message.id)
         if not _forgets(self._receiver) or (last is not None and now - last < AGAIN_AFTER):
             return
@@ -167,12 +167,12 @@ class Notifier:
 def tell_end(
     clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, ledger: LeaseState | None
 ) -> str:
-    """Send the notification with the run's result from the `report` step.
+    """Send the run's final notification, with its result. The `report` step calls this.
 
-    Skip it if an earlier step has delivered it, or if the run had nothing to do. `ledger` is the state stored in the
-    Lease, or None if that cannot be read.
+    Nothing is sent if the run had nothing to do, or if `ledger` shows that an earlier step delivered the notification.
+    `ledger` is the state stored in the Lease, or None if it is unreadable.
 
-    Return a warning to append to the run's status message if the delivery failed, otherwise an empty string.
+    If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
     message = last_message(parameters, result, clock.now())
     ours = ledger is not None and ledger.progress_run == parameters.workflow_uid

@@ -1,4 +1,8 @@
-"""Execute remediation decisions: recheck the evidence, confirm the Lease, record the intent, act once, and verify."""
+"""Carry out the decision to reboot or delete a stuck machine.
+
+First recheck the evidence, confirm that this run holds the Lease, and record the intended action. Then send the request
+once, and verify its effect.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager

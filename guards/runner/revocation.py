@@ -29,9 +29,10 @@ def run_name(parameters: Parameters) -> str:
 
 
 def try_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
-    """Update the Lease of the CapiRolloutNeedsAttention alert, and return False if that should be retried.
+    """Publish since when the run has been waiting for an operator. Return False if the write should be retried.
 
-    Errors are not raised, because a failure must not block the rollout.
+    The time is stored in a separate Lease, on which the CapiRolloutNeedsAttention alert is based. Errors are not
+    raised, because a failure must not block the rollout.
     """
     try:
         publish_attention(cluster, parameters, since)
@@ -46,11 +47,11 @@ def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters,
 
 
 def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Poll | None) -> str:
-    """Revoke this run's permits, or those that a dead run left. Return "", or text to add to the status message if that
-    failed.
+    """Revoke this run's permits, or those that a dead run left behind. Return "" on success, or else an error text for
+    the status message.
 
-    The same write saves the replacement records from `last`, the step's last poll. They are skipped if the
-    RolloutPermit's records have changed since that poll.
+    The same write also saves the machine replacement records from `last`, the step's last poll, unless the stored
+    records have changed since that poll.
     """
     until, fence = clock.now() + OUTCOME_TIMEOUT, LeaseLock(cluster, clock, parameters)
     while True:
@@ -77,14 +78,17 @@ def _is_open(gate: Gate) -> bool:
 
 
 def _granted_by(gate: Gate, parameters: Parameters) -> bool:
-    """Return whether the gate has open permits of this run, which it may revoke even after losing its Lease."""
+    """Return whether this run granted the permits that are still outstanding.
+
+    A run may revoke its own permits even after it has lost the Lease.
+    """
     return _is_open(gate) and gate.run == run_name(parameters)
 
 
 def _inherits(fence: LeaseLock, gate: Gate) -> bool:
-    """Take over the Lease if a run that has died left permits behind, and return whether this run now holds it.
+    """Take over the Lease of a dead run that left permits behind, so that they can be revoked.
 
-    Raises Withheld while the Lease has not expired.
+    Return whether this run now holds the Lease. Raises Withheld while the Lease has not expired.
     """
     if not _is_open(gate) or fence.peek()[1]:
         return False

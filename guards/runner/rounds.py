@@ -31,7 +31,9 @@ SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
 Within these limits, the interval is a tenth of the time that the pod has been waiting.
 """
 SILENCE = timedelta(seconds=45)
-"""Time without a Lease renewal after which the supervising step may have died."""
+"""How long the Lease may go without renewal before this pod checks whether the step that supervises the rollout has
+died.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +48,10 @@ class Seen:
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the next machine's replacement begins.
+    """Run the pod that shows one stage of a machine's replacement, such as the soak, in the Argo UI.
 
-    If `parameters.stage` names a stage of a replacement, such as the soak, wait until that stage has ended instead.
+    The pod waits until the stage in `parameters.stage` has ended. If no stage is given, it waits until the next
+    machine's replacement begins.
     """
     try:
         follow = _stage if parameters.stage else _next
@@ -59,9 +62,10 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the next machine's replacement begins, and write its name, pool and stages as Argo outputs.
+    """Wait until the next machine's replacement begins, then write its details as Argo outputs.
 
-    Replacements that were abandoned before their machine was touched are skipped.
+    The details include the machine's name, its pool and the stages to show, such as the soak. A replacement that was
+    abandoned while still in its preparation stage is skipped.
     """
     last = shown(_nodes(cluster, parameters))
     for seen in _polls(cluster, clock, journal, parameters):

@@ -156,7 +156,7 @@ class LeaseSession:
         return True
 
     def ledger(self, poll: Poll) -> LeaseState:
-        """Return the Lease state updated with this pod's progress."""
+        """Return the state to store in the Lease, updated with the run state from this poll."""
         gone = [uid for uid, one in self._absent.items() if one.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
         return replace(
             pruned(self.fence.ledger, poll.snapshot, gone),

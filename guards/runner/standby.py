@@ -40,9 +40,9 @@ from guards.shared.naming import triggered_workflow
 from guards.shared.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
-"""The time after a spec change during which every poll checks whether that change has triggered a newer run.
+"""How long after a spec change the `wait` step looks for a newer run at every poll.
 
-Later, only polls that relist everything do.
+After that, it looks only at the polls that list all objects again.
 """
 
 
@@ -50,26 +50,27 @@ class WaitSession(LeaseSession):
     """The session that holds the Lease during the `wait` step."""
 
     def hand_back(self, poll: Poll) -> None:
-        """Store the run state in the Lease for the pod that continues the rollout after the `wait` step.
+        """Store the run state in the Lease at the end of the `wait` step, so that the next pod can continue the
+        rollout.
 
-        The time until that pod starts also counts as waiting time.
+        The time until that pod starts is counted as part of the wait.
         """
         self._store_last(replace(self.ledger(poll), progress=handed_back(poll.memory, poll.snapshot.server_time)))
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
         """Return the run's result to store in the Lease.
 
-        If the run ends while waiting, no rollout has failed. The pools' generations are then left out, so that the next
-        run needs no `--acknowledge`.
+        A run that ends during the `wait` step does not count as a failed rollout. Its result omits the pools'
+        generations, so that the next run needs no `--acknowledge`.
         """
         outcome = super()._outcome(poll, result)
         return replace(outcome, generations={}) if result else outcome
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Return the run's Workflow. If it has a pending approval, arrange for that to be cancelled when this step exits.
+    """Fetch the run's own Workflow, and mark any pending approval request to be cancelled when this step exits.
 
-    The approval's Argo node is not cancelled if Argo retries the step, or if the approval is validated first.
+    The request is not cancelled if Argo will retry the step, or if the step accepts an approval before it exits.
     """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
@@ -79,16 +80,18 @@ def own_workflow(poller: Poller) -> Object:
 
 
 def waiting_scope(workflow: Object) -> Scope:
-    """Return which step asked to suspend the run: `control-plane` or `workers`.
+    """Return the Workflow step that asked to suspend the run: `control-plane` or `workers`.
 
-    The answer comes from the Workflow, because the step may have asked before it acquired the Lease.
+    This is read from the Workflow, not from the Lease, because the step may have asked before it acquired the Lease.
     """
     asked = any(step.name == Scope.WORKERS and output(step.node, SUSPEND) for step in read_steps(workflow))
     return Scope.WORKERS if asked else Scope.CONTROL_PLANE
 
 
 def stand_by(poller: Poller, first: Snapshot, session: WaitSession, notifier: Notifier | None) -> Result:
-    """Poll until the suspended step can continue or the run must end."""
+    """Poll the cluster while the run waits, for example for an approval, until the rollout can continue or the run must
+    end.
+    """
     cluster, journal = poller.observer.cluster, poller.journal
     gatekeeper = Gatekeeper(cluster, poller.clock, journal, session)
     memory, snapshot = session.begin(first), first

@@ -35,6 +35,9 @@ def parse_canary(text: str) -> dict[str, Canary]:
 
 
 def of_pool(text: str, scope: str = "", name: str = "") -> Canary:
-    """Return a pool's canary settings, or the defaults if it has none or no pool is given."""
+    """Return a pool's soak and approval settings, parsed from `text`, the value of the `canary` run parameter.
+
+    Return the defaults if the pool has no settings of its own, or if no pool is given.
+    """
     known = parse_canary(text)
     return known.get(pool_key(scope, name)) or known.get("") or Canary.model_construct()

@@ -34,7 +34,10 @@ class ObjectCheck:
     secret: str = ""
     """The name of the Secret with the workload cluster's kubeconfig. Empty to read the management cluster."""
     allow_empty: bool = False
-    """Whether an empty list passes. A missing named object, namespace or kind never does."""
+    """Whether the check passes if no objects match it.
+
+    The check still never passes if the namespace, the kind or an object selected by name does not exist.
+    """
 
     def __post_init__(self) -> None:
         if self.kind == "Secret" or self.resource == "secrets":

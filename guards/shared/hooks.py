@@ -21,7 +21,7 @@ class Phase(StrEnum):
 
     @property
     def template(self) -> str:
-        """The Steps template that calls the hooks of this phase, such as `before-machine`."""
+        """The name of the Argo `steps` template that calls this phase's hooks, such as `before-machine`."""
         return self.name.lower().replace("_", "-")
 
     def template_of(self, hook: str) -> str:
@@ -75,7 +75,7 @@ def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
 
 
 def encode_call(calls: Mapping[str, Mapping[str, str]]) -> str:
-    """Encode each hook's input values as base64 JSON, so that Argo cannot mistake any of it for a template tag."""
+    """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag."""
     complete = {name: {key: values.get(key, "") for key in VALUES} for name, values in calls.items()}
     return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
 
@@ -93,9 +93,9 @@ def names_in_call(call: str) -> tuple[str, ...]:
 
 
 def run_in_call(call: str) -> str:
-    """Return the Workflow name from `call`, a string of hook inputs made by `encode_call`.
+    """Return the name of the run's Workflow from the hook inputs in `call`, or an empty string if it is missing.
 
-    Empty if it contains none.
+    `call` is a string made by `encode_call`.
     """
     return next((values.get("run", "") for values in _decoded(call).values()), "")
 

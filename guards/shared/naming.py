@@ -58,7 +58,10 @@ UPDATE_MACHINE = "UpdateMachine"
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 """The Talos control-plane provider sets this Machine annotation to "true" before it removes the etcd member."""
 NUDGE_ANNOTATION = f"{MARK}nudge"
-"""An annotation without meaning of its own: changing any annotation of a pool ends its controller's back-off."""
+"""The annotation that an operator sets on a pool to make its controller retry at once.
+
+The value does not matter: a change to any annotation of the pool ends the controller's back-off.
+"""
 GATE_LABEL, GATE_DISABLED = f"{MARK}gate", "disabled"
 """The Namespace label and value that exclude a namespace from the admission policy."""
 GATE_LIVE = "capi-rollout gate is live at resourceVersion "
@@ -67,9 +70,9 @@ GATE_LIVE = "capi-rollout gate is live at resourceVersion "
 The resourceVersion of its cached RolloutPermit and a full stop follow.
 """
 GATES_SPEC = " It ties each permit to a spec."
-"""A sentence that the admission policy appends when it rejects the dry-run test write.
+"""Text that the admission policy appends to its rejection message when a dry-run write tests the policy.
 
-Its presence shows that the installed policy supports the RolloutPermit's `status.currentSets`.
+If the text is present, the installed policy supports the RolloutPermit's `status.currentSets`.
 """
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
 """The sentence by which the admission policy confirms, in its reply to a dry run, that it gates Machine deletions.
@@ -94,7 +97,10 @@ def binding_name(namespace: str, cluster: str) -> str:
 
 
 def settings_name(namespace: str, cluster: str) -> str:
-    """Return the name of the ConfigMap with a Cluster's run parameters, which exists only for large configurations."""
+    """Return the name of the ConfigMap that holds a Cluster's run parameters.
+
+    The ConfigMap exists only in large installations. Small ones embed the parameters in the WorkflowTemplate.
+    """
     return f"capi-rollout-settings.{namespace}.{cluster}"
 
 
@@ -109,7 +115,7 @@ def lease_name(cluster: str) -> str:
 def attention_lease_name(cluster: str) -> str:
     """Return the name of the Lease that signals that a Cluster's run may need an operator.
 
-    Its `renewTime` is when that began.
+    Its `renewTime` is the time since which the run may have needed one.
     """
     return f"capi-rollout.attention.{cluster}"
 

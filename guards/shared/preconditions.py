@@ -45,7 +45,7 @@ def valid_waiver(text: str) -> str:
 
 
 def how_to_waive(rule: str, name: str) -> str:
-    """Return the hint that ends the message of an unmet precondition."""
+    """Return instructions for waiving an unmet precondition, to append to its message."""
     return f"to waive it, add {rule}/{name} to preconditions.waive, export and sync"
 
 

@@ -205,7 +205,10 @@ GATE = {
     ),
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
-"""A description of each rule that enforce mode can name in a message about permits, by rule ID."""
+"""The descriptions of enforce mode's rules, by rule ID.
+
+Messages cite these IDs, such as `[quorum]`, to explain why a permit is granted or withheld.
+"""
 PRECONDITIONS = {
     "minor-skip": "the control plane would skip a Kubernetes minor version; exits with code 3",
     "downgrade": "the control plane would return to a minor version that none of its machines runs; exits with code 3",

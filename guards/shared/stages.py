@@ -12,10 +12,10 @@ ROUNDS = "rounds"
 It runs in parallel with the step `control-plane` or `workers`.
 """
 ROUND = "round"
-"""The name of the Argo Steps template that shows the replacement of one machine (a round).
+"""The name of the Argo Steps template that shows one machine's replacement in the Argo UI.
 
-Two other things have the same name: the subcommand that its pods run, and the global output that makes the ROUNDS
-template start another round.
+The same name is used for the subcommand that the template's pods run. It is also the name of the global output that
+makes the ROUNDS template continue with another machine.
 """
 MACHINE = "machine"
 """The name of the Argo Steps template that holds the stages of one machine's replacement, such as hooks and soak.
@@ -29,7 +29,11 @@ NEXT, STAGE = "next", "stage"
 end.
 """
 NUMBER, POOL, STAGES = "number", "pool", "stages"
-"""The names of the parameters that the `next` Argo template outputs and the `machine` template takes as inputs."""
+"""The names of three Argo parameters that describe a machine's replacement: its sequence number, its pool and its
+stages.
+
+The Argo template named `next` outputs them, and the one named `machine` takes them as inputs.
+"""
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 REFERENCED = "referenced"

@@ -3,12 +3,13 @@
 APPROVAL, WINDOW = "wait-for-approval", "wait-for-window"
 """Names of the Suspend templates. APPROVAL lasts until a person resumes it; only earlier releases use WINDOW."""
 WAIT, WAITING = "wait", "waiting"
-"""WAIT names the step that monitors the cluster while a run waits.
+"""The names of an Argo step and an Argo template that are used while a run waits, such as for an approval.
 
-WAITING names the Argo Steps template that runs that step in parallel with the approval's Suspend template.
+WAIT is the step that monitors the cluster. WAITING is the Steps template that runs it in parallel with the approval's
+Suspend template.
 """
 CONTINUE = "continue"
-"""The name of the Workflow step that restarts the control-plane or workers step after a suspension."""
+"""The name of the Workflow step that continues the control-plane or worker rollout after the run was suspended."""
 
 SUSPEND, REASON, KEY, TITLE = OUTPUTS = ("suspend", "reason", "key", "title")
 """The names of the output parameters with which a step asks the Workflow to suspend.
@@ -17,7 +18,7 @@ SUSPEND, REASON, KEY, TITLE = OUTPUTS = ("suspend", "reason", "key", "title")
 """
 INDEFINITE = "indefinite"
 RELEASED = "released"
-"""The name of the `wait` step's output that cancels a pending approval.
+"""The name of the output parameter with which the `wait` step cancels a pending request for approval.
 
-Its value is the ID of the approval's Argo node, which then ends without counting as approved.
+Its value is the ID of the request's Argo node. That node then ends without counting as approved.
 """

@@ -1,4 +1,7 @@
-"""The catalogue of named faults for `rehearse`, and the rules that no fault triggers."""
+"""The catalogue of named faults that `rehearse` can inject.
+
+It also lists the safety rules that none of them triggers.
+"""
 
 from guards.simulator.community_faults import COMMUNITY_FAULTS
 from guards.simulator.fault import Fault

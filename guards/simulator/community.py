@@ -81,9 +81,11 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
 
 
 def _updates_in_place(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
-    """Start an in-place update of the oldest eligible machine. Return False if the outdated ones must be replaced.
+    """Start an in-place update of the oldest eligible machine. Return False if the outdated machines must be replaced
+    instead.
 
-    A Machine is not outdated any more once its update has begun, so only etcd's health delays the next one.
+    A Machine counts as up to date as soon as its update has begun. The provider therefore starts the next update
+    without waiting, as long as etcd is healthy.
     """
     if any(UPDATE_IN_PROGRESS in m.annotations for m in outdated):
         return True

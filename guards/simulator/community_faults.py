@@ -26,7 +26,7 @@ def start_provider(world: World) -> None:
 
 
 def quorum_hold(stage: Stage) -> None:
-    """Stop another etcd member while the first machine drains."""
+    """Stop etcd on a second control-plane machine while the first machine to be replaced is draining."""
     _while_draining(stage, partial(etcd_faults.stop_etcd, stage.world, stage.neighbour))
 
 

@@ -98,7 +98,7 @@ def connection_down(probed_at: datetime) -> tuple[Verdict, Verdict]:
 
 
 def kept(machine: MachineRecord) -> tuple[Verdict, Verdict] | None:
-    """Return the last written NodeReady and NodeHealthy, or None if they were never written."""
+    """Return the NodeReady and NodeHealthy conditions that the Machine already has, or None if either is missing."""
     ready, healthy = machine.conditions.get("NodeReady"), machine.conditions.get("NodeHealthy")
     if ready is None or healthy is None:
         return None

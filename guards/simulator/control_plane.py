@@ -79,10 +79,11 @@ def _marked(machines: list[MachineRecord]) -> list[MachineRecord]:
 
 
 def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
-    """Return whether etcd's members are exactly the remaining machines, each a running voter.
+    """Return whether etcd has exactly one member for each machine that is not being removed, and all are running
+    voters.
 
-    A NotReady Node does not matter. A Machine deleted by another client keeps its member until the provider's audit,
-    and etcd is unhealthy until then.
+    A NotReady Node does not matter. If another client deletes a Machine, etcd is unhealthy until the provider finds and
+    removes the leftover member.
     """
     staying = {m.hostname for m in machines if m.deleted is None and ETCD_LEAVING not in m.annotations}
     return {m.name for m in world.etcd.voters if m.up} == staying and len(world.etcd.members) == len(staying)

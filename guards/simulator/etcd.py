@@ -35,7 +35,8 @@ class Loss:
     voters: frozenset[str]
     up: frozenset[str]
     taken: frozenset[str]
-    """The etcd voters that were healthy until a client rebooted or deleted their machines.
+    """The Machine UIDs of the etcd voters that went down because their healthy machine was rebooted or deleted through
+    an API.
 
     Includes those that have since been removed from etcd.
     """
@@ -75,7 +76,10 @@ class Etcd:
         self._add(machine).learner = False
 
     def join(self, machine: MachineRecord) -> bool:
-        """Add the machine as a learner if every voter is up. Return whether it is a member now."""
+        """Add the machine to etcd as a learner, provided that all voting members are running.
+
+        Return whether it is a member now.
+        """
         if self.member_of(machine) is not None:
             return True
         if not self.has_quorum or not all(member.up for member in self.voters):
@@ -147,8 +151,7 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Return whether reboots or deletes of healthy members, made through the API, are the only reason that etcd
-        lost quorum.
+        """Return whether etcd lost quorum only because healthy members were rebooted or deleted through the API.
 
         If `uids` is not empty, only reboots and deletes of those Machines count.
         """

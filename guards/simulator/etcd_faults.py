@@ -37,7 +37,7 @@ def rename_member(world: World, name: str, other: str) -> None:
 
 
 def outlive(world: World, name: str, address: str = "10.90.250.1") -> None:
-    """Add a stale voter, left by a deleted machine, that has the same hostname as this machine."""
+    """Add a leftover etcd voter from a deleted machine that had the same hostname as the machine `name`."""
     gone = replace(named(world, name), uid=world.uid("gone", name), address=address, server="", booted_at=None)
     world.etcd.found(gone)
     world.poke(world.control_plane)

@@ -25,7 +25,7 @@ class Stage:
 
     @property
     def leaving(self) -> str:
-        """The machine that is replaced first."""
+        """The name of the pool's machine that the simulated rollout replaces first."""
         return f"{self.pool.name}-1"
 
     @property
@@ -35,7 +35,10 @@ class Stage:
 
     @property
     def neighbour(self) -> str:
-        """The name of the machine that is replaced last. Raises ValueError if the pool has only one."""
+        """The name of the pool's original machine that the rollout replaces last.
+
+        Raises ValueError if the pool has only one machine.
+        """
         if self.pool.replicas < 2:
             raise ValueError(f"{self.pool.name} has one machine, and this fault needs two")
         return f"{self.pool.name}-{self.pool.replicas}"
@@ -69,22 +72,22 @@ class Fault:
     remediates: bool = False
     """True if the run may reboot and delete machines."""
     hung: bool = False
-    """True if the fault begins with a new machine that hangs.
+    """True if the fault's scenario starts with a new machine that hangs.
 
-    The `summary` field then leaves out the hang, and describes only the rest of the fault.
+    In that case `summary` describes only the additional failure, and `story` puts the hang in front of it.
     """
     replicas: int = 0
     """The number of machines that the pool must have, or 0 for any number."""
 
     def under(self, parameters: Mapping[str, str]) -> "Fault":
-        """Return a copy of this fault with `parameters` as the run parameters that are needed to simulate it."""
+        """Return a copy of this fault that is simulated with the given run parameters."""
         return replace(self, parameters=parameters)
 
     @property
     def label(self) -> str:
         """Return the fault's summary, followed by its rule ID if it has one.
 
-        Unlike the `story` text, it never has the prefix "a new machine hangs".
+        The property `story` returns the same text, preceded by "a new machine hangs" if the fault begins that way.
         """
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
@@ -109,11 +112,10 @@ def in_etcd(world: World, name: str) -> Callable[[], bool]:
 
 
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
-    """Make the named machine hang after it registers its Node: it stays in the booting stage, outside etcd, and never
-    gets Ready.
+    """Make the named machine hang after it registers its Node: it keeps booting and never becomes Ready.
 
-    If `heals`, a reboot fixes it; otherwise only a new Machine does. It must be outside etcd, because the real provider
-    continues a rollout past a machine that is merely not Ready.
+    It also leaves etcd, because the real provider would continue the rollout past an etcd member that is merely not
+    Ready. If `heals`, a reboot fixes it; otherwise only a new Machine does.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
     world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))

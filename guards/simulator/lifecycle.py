@@ -195,9 +195,10 @@ def observe(world: State, machine: MachineRecord) -> None:
 
 
 def _node_verdicts(world: State, machine: MachineRecord) -> tuple[Verdict, Verdict]:
-    """Return NodeReady and NodeHealthy.
+    """Return the simulated Machine's NodeReady and NodeHealthy conditions.
 
-    Without connectivity, they keep their last values for the grace period and then become ConnectionDown.
+    If the workload cluster is unreachable, both keep their last values for a grace period and then report
+    ConnectionDown.
     """
     lost_at = world.cluster.contact_lost_at
     if lost_at is None:

@@ -11,8 +11,9 @@ from guards.simulator.timing import NEVER
 
 
 def _beside(lever: Callable[..., None], *more: str) -> Twist:
-    """Return an extra fault that applies `lever`, an etcd fault function, to a control-plane
-    machine that is not hung.
+    """Return an etcd fault to inject in addition to a hung control-plane machine.
+
+    It calls the fault function `lever` on another control-plane machine.
     """
     return lambda stage: partial(lever, stage.world, stage.neighbour, *more)
 
@@ -26,7 +27,10 @@ def _another_list(stage: Stage) -> Callable[[], None]:
 
 
 def _one_of_two(stage: Stage) -> None:
-    """Hang the replacement machine as an etcd voter, so that the only other member has no quorum without it."""
+    """Make the replacement machine hang after it has become one of two etcd voters.
+
+    The other voter has no quorum without it.
+    """
     world, name = stage.world, stage.newcomer
     world.plan(name, settle=NEVER, ready=NEVER)
     stage.meanwhile(1, lambda: world.etcd.promote(faults.named(world, name)))

@@ -87,9 +87,9 @@ class Pool(Record):
     retry_at: float = -math.inf
     """The simulated second of the controller's next retry."""
     watched: object = None
-    """The state of the objects that the pool's controller watches, as of its last reconcile.
+    """A snapshot of the objects that the pool's controller watches, taken at its last reconcile.
 
-    Any change to them ends its retry back-off.
+    If they change, the controller reconciles without waiting for its back-off.
     """
 
     @property
@@ -199,7 +199,7 @@ class MachineRecord(Record):
     drain_started: datetime | None = None
     hooks_started: datetime | None = None
     updating: str = ""
-    """Reason of the condition Updating while it is True."""
+    """The reason of the Machine's Updating condition. Empty unless that condition is True."""
     update_fails: bool = False
     kubelet: str = ""
     """The old Kubernetes version that the kubelet still runs during an in-place update."""

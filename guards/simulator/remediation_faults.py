@@ -32,7 +32,7 @@ def broken(stage: Stage) -> None:
 
 
 def hung(twist: Twist, minutes: float = 1) -> Callable[[Stage], None]:
-    """Return a fault that hangs the new machine and later injects a second fault, `twist`.
+    """Return a fault in which the new machine hangs, and a second fault, `twist`, is injected later.
 
     `minutes` is the delay between the registration of the machine's Node and the second fault.
     """
@@ -65,9 +65,9 @@ def _down_before(stage: Stage) -> None:
 
 
 def _unreachable(stage: Stage) -> None:
-    """Make the new machine hang, and make the management cluster's API unreachable.
+    """Simulate a new machine that hangs, together with an outage of the management cluster's API.
 
-    The outage ends 30 s after the machine has hung long enough to count as stuck.
+    The outage lasts until 30 s after the machine first counts as stuck (`stuckAfter`).
     """
     heals(stage)
     away = min(stage.stuck_after, 8 * 60)

@@ -50,10 +50,10 @@ def commit(world: World) -> None:
 
 
 def _one_by_one(world: World) -> None:
-    """Upgrade the control plane, then the workers.
+    """Simulate upgrading the control plane and then the workers, strictly one machine at a time.
 
-    New control-plane Nodes become Ready almost at once. No machine is therefore still starting when the next one is
-    deleted, so the exception for that case (rule G3) is not needed.
+    New control-plane Nodes become Ready almost at once, before the next old machine is deleted. The run therefore never
+    needs rule G3, which tolerates an overlap of the two.
     """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):

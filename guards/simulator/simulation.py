@@ -54,9 +54,10 @@ class Simulation(World):
         self.revoked: set[tuple[str, str]] = set()
         """The (verb, plural) permissions that have been removed from the Role."""
         self.restored = ""
-        """Description of the evidence that the management cluster was restored from a backup.
+        """The text that the `went_back` method returns as evidence that the management cluster was restored from a
+        backup.
 
-        Empty if it was not. `went_back` returns it.
+        Empty unless a restore is being simulated.
         """
         self.requests = 0
         """Number of API requests so far, excluding discovery, which the real client caches."""

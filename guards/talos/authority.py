@@ -1,7 +1,8 @@
-"""Classification of a Talos machine whose certificate has an unknown CA: in maintenance mode, or not in this cluster.
+"""Find out why a Talos machine's certificate has an unknown CA: the machine is in maintenance mode, or is not in this
+cluster.
 
-This takes a second, unverified TLS handshake. It sends neither a request nor the client certificate, and its result is
-used for nothing else.
+To see the certificate, a second TLS handshake is made without verification. It sends neither a request nor the client
+certificate, and its result is used for nothing else.
 """
 
 import ssl

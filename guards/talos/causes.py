@@ -75,7 +75,8 @@ def cause(message: str, knows: Callable[[str], bool]) -> str:
 def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
     """Return the dotted path of the first unknown key in the YAML excerpt of a talosctl error, or "" if none is found.
 
-    The excerpt also includes everything below the unknown key, so `knows` is called on ever longer paths to find it.
+    The excerpt also shows the keys nested under the unknown one. So the paths `a`, `a.b`, `a.b.c` are tried in turn,
+    until `knows` reports that talosctl does not recognize one.
     """
     try:
         node = yaml.compose(excerpt, yaml.SafeLoader)

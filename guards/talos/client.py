@@ -132,7 +132,10 @@ def _supported(mode: RebootMode, version: str) -> RebootMode:
 
 
 async def _opened(machine: Answer, made: Callable[[], Connection]) -> Connection:
-    """Open a connection in the running event loop, and verify the machine's hostname and boot time."""
+    """Connect to a machine in the running event loop.
+
+    Raise NotConnected unless its hostname and boot time still match its earlier response, `machine`.
+    """
     connection = made()
     try:
         found = await within(connection.limits.machine, _who(connection))

@@ -45,7 +45,7 @@ class Limits:
     machine: float = 8
     """Timeout for querying one machine at all its addresses in parallel, and for one reboot request."""
     round: float = 10
-    """Timeout for querying all machines."""
+    """Total timeout in seconds for one round of Talos API queries, which covers all machines."""
 
 
 class NotSent(ConnectionResetError):

@@ -57,7 +57,7 @@ def silent(error: Exception, connection: Connection) -> Unanswered:
 def unanswered(connection: Connection, why: NoAnswer, seen: str) -> Unanswered:
     """Build the result for a failed Talos API call.
 
-    Its message gives the address, the operation, and what was seen and expected.
+    Its message has the form `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`.
     """
     text = f"{connection.address}: {connection.doing}: {printable(seen, 300)}, expected {_EXPECTED[why]}"
     return Unanswered(why, text)

@@ -27,10 +27,11 @@ _TELLING = (
     NoAnswer.NOT_ASKED,
     NoAnswer.FOREIGN,
 )
-"""Failure reasons in order of precedence. If a machine fails at several addresses, the one listed first is reported.
+"""The reasons why a Talos query can fail, in order of precedence.
 
-So UNREACHABLE is reported only if the machine was queried and responded at none of its addresses. A response from an
-unrelated host does not count, and neither does an address without a route (IPv6).
+If a machine fails differently at several addresses, the reason that comes first in this tuple is reported. So
+UNREACHABLE is reported only if the machine was queried and responded at none of its addresses. An address is ignored if
+an unrelated host responds there, or if there is no route to it (IPv6).
 """
 
 
@@ -59,13 +60,11 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """Query all addresses of the target machine, and return the machine's own response if there is one.
+        """Query all addresses of the target machine in parallel, and return the most relevant result.
 
-        Otherwise return the failure. Only if no address failed, return the first response that came from a different
-        machine.
-
-        A failure takes precedence because a virtual IP moves to a peer exactly when its owner hangs. The addresses are
-        queried in parallel, so that a peer's response does not use up the timeout.
+        The machine's own response comes first, then a failure, then a response from a different machine. A failure
+        ranks above the latter because a virtual IP moves to another machine exactly when its owner hangs. Parallel
+        queries keep that other machine from using up the timeout.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]

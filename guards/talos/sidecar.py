@@ -1,4 +1,7 @@
-"""Get `talosctl` in a step's pod, where a sidecar of the official image copies it to a shared volume."""
+"""Make `talosctl` available in a step's pod.
+
+A sidecar running the official image copies the binary to a shared volume.
+"""
 
 import threading
 import time

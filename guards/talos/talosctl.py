@@ -38,7 +38,7 @@ class Base:
     talos_version: str
     kubernetes_version: str = ""
     data: str = field(default="", repr=False)
-    """A complete configuration, used instead of a generated one."""
+    """The text of a complete Talos configuration to patch. If empty, a configuration is generated."""
     installs: bool = True
     """Whether the patched configuration must name an install disk."""
 

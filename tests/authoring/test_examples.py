@@ -54,7 +54,7 @@ def test_own_steps_example_warns_and_adds_no_hooks_in_watch_mode(repository: Pat
 
 
 @pytest.mark.thorough
-def test_legacy_example_inserts_steps_without_changing_rest_of_template(
+def test_example_from_an_earlier_release_adds_its_steps_and_leaves_the_rest_of_the_template_unchanged(
     inserted_steps: str, template: dict[str, Any]
 ) -> None:
     built, added = yaml.safe_load(inserted_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())

@@ -47,7 +47,7 @@ def test_named_object_check_passes_if_healthy_and_fails_if_missing(source: Sourc
     ],
     ids=["empty", "half a list", "forbidden", "no CRD", "not JSON", "reset"],
 )
-def test_an_empty_result_or_an_error_never_passes(source: Source, script: list) -> None:
+def test_health_check_does_not_pass_if_listing_its_objects_fails_or_finds_none(source: Source, script: list) -> None:
     source.script = script
     assert source.evaluator(volumes(expression="true"))().state is not State.PASSING
 
@@ -79,7 +79,9 @@ def test_allow_empty_does_not_pass_on_api_error(source: Source, script: list) ->
 
 
 @pytest.mark.parametrize("versions", [{}, {"example.org": ["v2"]}], ids=["no group", "other version"])
-def test_allow_empty_fails_if_the_api_is_not_served(source: Source, versions: dict) -> None:
+def test_health_check_that_allows_an_empty_result_still_fails_if_the_api_version_is_not_served(
+    source: Source, versions: dict
+) -> None:
     source.versions, source.script = versions, [listing()]
     assert source.evaluator(volumes(allow_empty=True))().state is State.FAILING
 

@@ -49,7 +49,7 @@ def test_query_passes_if_all_samples_are_one_and_status_is_200(body: dict) -> No
         b"<html>",
     ],
 )
-def test_empty_malformed_or_non_one_result_does_not_pass(body: object) -> None:
+def test_check_does_not_pass_if_the_query_result_is_empty_malformed_or_has_a_value_other_than_1(body: object) -> None:
     assert judged(body) is not State.PASSING
 
 

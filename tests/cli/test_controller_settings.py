@@ -165,7 +165,7 @@ PINNED = defaults(
         ({"workflowDefaults": ["spec"]}, "unknown", "workflowDefaults"),
     ],
 )
-def test_doctor_reports_controller_defaults_that_the_template_cannot_override(
+def test_doctor_reports_argo_controller_settings_that_the_workflow_template_cannot_override(
     run: Run, cluster: Installation, folder: Path, config: Document, result: str, named: str
 ) -> None:
     configure(cluster, config)
@@ -178,7 +178,7 @@ def test_doctor_reports_controller_defaults_that_the_template_cannot_override(
     ("name", "value", "result"),
     [("WORKFLOW_COMPRESSION_ALGORITHM", "zstd", "unknown"), ("ALWAYS_OFFLOAD_NODE_STATUS", "true", "bad")],
 )
-def test_doctor_flags_argo_controller_that_zstd_compresses_or_offloads_workflow_node_status(
+def test_doctor_reports_an_argo_controller_that_uses_zstd_compression_or_node_status_offloading(
     run: Run, cluster: Installation, folder: Path, name: str, value: str, result: str
 ) -> None:
     configure(cluster, {}, env=[{"name": name, "value": value}])
@@ -186,7 +186,7 @@ def test_doctor_flags_argo_controller_that_zstd_compresses_or_offloads_workflow_
 
 
 @pytest.mark.thorough
-def test_doctor_fails_if_workflow_template_without_on_exit_would_inherit_the_default_exit_handler(
+def test_doctor_fails_if_argo_workflow_defaults_set_on_exit_and_the_installed_template_has_none(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
     configure(cluster, defaults(onExit="notify"))

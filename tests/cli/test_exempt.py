@@ -95,7 +95,7 @@ def test_status_does_not_count_outdated_machines_of_an_on_delete_pool_as_updated
     assert "OnDelete" in lab.cli("explain").stdout
 
 
-def test_stop_does_not_report_exempt_control_plane_as_held(lab: Enforced) -> None:
+def test_stop_does_not_claim_that_the_gate_blocks_an_exempt_control_plane(lab: Enforced) -> None:
     exempt(lab, CP)
     supervise(lab, 1, step="control-plane", checks="", exempt=KEYS[CP])
     text = lab.cli("stop").stdout

@@ -126,9 +126,7 @@ def test_status_all_reports_cluster_as_unreadable_if_listing_runs_is_forbidden(t
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "unreadable")
 
 
-def test_run_queued_by_the_fleet_limit_causes_no_status_warning_and_the_stop_command_stops_it(
-    twins: Twins, run: Run
-) -> None:
+def test_queued_run_is_shown_without_a_warning_and_can_be_stopped(twins: Twins, run: Run) -> None:
     twins.commit(FIRST)
     put(twins.person, queued())
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "queued")

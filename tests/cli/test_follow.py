@@ -51,7 +51,7 @@ BREACH = state("Failed", f"main: Error (exit code 3): {SENTENCE}", PREFLIGHT, FA
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_exit_code_comes_from_report_pod_not_from_its_retry_node(order: int) -> None:
+def test_exit_code_is_read_from_the_report_pod_and_not_from_the_argo_retry_node_above_it(order: int) -> None:
     stopped = "Stopped with strategy 'Stop'"
     nodes = [FAILED_REPORT, node("report", "Failed", stopped) | {"type": "Retry"}][::order]
     result = result_of({"status": state("Failed", stopped, PREFLIGHT, *nodes)})
@@ -75,7 +75,7 @@ def test_submit_wait_prints_suggested_pause_commands_last_and_one_per_line(on: R
 
 
 @pytest.mark.parametrize(("outputs", "code"), [({"exitCode": "0"}, 0), ({"exitCode": "64"}, 1), ({}, 1)])
-def test_report_that_exited_0_counts_as_success_despite_argo_storage_error(
+def test_wait_succeeds_if_the_report_step_exited_0_even_though_argo_failed_to_store_its_outputs(
     on: Run, api: FakeApi, outputs: Any, code: int
 ) -> None:
     said = "wait: Error (exit code 64): 403 Forbidden"

@@ -94,7 +94,7 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
 
 
 @pytest.mark.thorough
-def test_override_revoked_by_gate_close_removes_no_machine_but_at_first_still_counts_against_the_budget(
+def test_gate_close_cancels_an_unused_override_but_it_briefly_still_counts_against_the_budget(
     lab: Enforced,
 ) -> None:
     lab.commit(FIRST, SECOND)

@@ -29,7 +29,7 @@ def open_gate(lab: Enforced, machine: str) -> int:
 
 
 @pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (faults.pressure, 60)])
-def test_suggested_gate_open_command_unblocks_an_unavailable_machine_that_a_health_check_blocks(
+def test_suggested_gate_open_command_lets_an_unavailable_machine_be_removed_despite_a_failing_check(
     lab: Enforced, fault, minutes: int
 ) -> None:
     lab.commit(FIRST)
@@ -40,7 +40,7 @@ def test_suggested_gate_open_command_unblocks_an_unavailable_machine_that_a_heal
     assert lab.outdated(FIRST) == healthy
 
 
-def test_suggested_override_unblocks_held_scale_down(lab: Enforced) -> None:
+def test_suggested_gate_open_command_lets_a_blocked_scale_down_proceed(lab: Enforced) -> None:
     lab.commit(FIRST)
     lab.person.change(FIRST, replicas=2)
     lab.person.advance(60)
@@ -63,7 +63,7 @@ def test_suggested_override_unblocks_a_control_plane_and_workers_that_wait_for_e
     assert lab.outdated(CP) == others
 
 
-def test_overrides_remove_several_broken_workers_one_by_one(lab: Enforced) -> None:
+def test_gate_open_command_lets_several_broken_workers_be_removed_one_by_one(lab: Enforced) -> None:
     lab.commit(FIRST, SECOND)
     healthy, *broken = lab.outdated(FIRST)
     broken.append(lab.outdated(SECOND)[1])
@@ -77,7 +77,7 @@ def test_overrides_remove_several_broken_workers_one_by_one(lab: Enforced) -> No
     assert (lab.outdated(FIRST), len(lab.outdated(SECOND))) == ([healthy], 1)
 
 
-def test_gate_open_for_one_broken_worker_does_not_cover_a_broken_worker_in_another_machine_set(lab: Enforced) -> None:
+def test_gate_open_for_one_broken_worker_does_not_let_one_in_another_machine_set_be_removed(lab: Enforced) -> None:
     lab.commit(FIRST)
     open_gate(lab, f"{FIRST}-1")
     lab.person.advance(HOURS)
@@ -96,7 +96,7 @@ def test_gate_open_for_one_broken_worker_does_not_cover_a_broken_worker_in_anoth
 
 
 @pytest.mark.parametrize("polling", [True, False])
-def test_gate_close_clears_the_current_sets_field_only_if_the_run_has_stopped_polling(
+def test_gate_close_clears_the_recorded_machine_set_names_only_if_the_run_has_stopped_polling(
     lab: Enforced, polling: bool
 ) -> None:
     lab.commit(FIRST)

@@ -31,7 +31,9 @@ def insights(lab: Enforced) -> dict[str, Any]:
 
 
 @pytest.mark.thorough
-def test_status_explain_and_plan_name_next_machine_and_submit_command_when_gate_holds_rollout(lab: Enforced) -> None:
+def test_status_explain_and_plan_show_the_next_machine_and_the_submit_command_for_a_blocked_rollout(
+    lab: Enforced,
+) -> None:
     lab.commit(CP, FIRST, SECOND)
     SCHEMA.validate(lab.document("status"))
     assert pending(lab) == [(CP, "held", ""), (FIRST, "held", "order"), (SECOND, "held", "order")]
@@ -60,7 +62,9 @@ def test_status_warns_if_gate_is_active_but_runs_are_in_watch_mode(lab: Enforced
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("missing", ["binding", "permit"])
-def test_rollout_is_not_reported_as_held_if_gate_is_inactive(lab: Enforced, missing: str) -> None:
+def test_cli_does_not_claim_that_the_gate_blocks_the_rollout_if_the_gate_is_inactive(
+    lab: Enforced, missing: str
+) -> None:
     lab.commit(CP, FIRST)
     lab.person.admission.bound = missing != "binding"
     if missing == "permit":
@@ -80,7 +84,9 @@ def test_status_shows_the_gate_as_unverified_to_a_user_without_update_permission
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 
 
-def test_status_warns_about_long_unused_permit_instead_of_blaming_controller_back_off(lab: Enforced) -> None:
+def test_status_warns_about_a_permit_that_stays_unused_for_longer_than_controller_back_off_explains(
+    lab: Enforced,
+) -> None:
     apply(lab, syncPeriod="1m")
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
@@ -95,7 +101,7 @@ def test_status_warns_about_long_unused_permit_instead_of_blaming_controller_bac
 
 
 @pytest.mark.thorough
-def test_status_reports_an_unused_permit_as_information_while_the_controller_is_backing_off(lab: Enforced) -> None:
+def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_permit_yet(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.permit(FIRST)
@@ -112,7 +118,7 @@ def test_status_reports_an_unused_permit_as_information_while_the_controller_is_
 
 
 @pytest.mark.thorough
-def test_reason_shown_for_a_held_pool_depends_on_which_pools_the_active_run_covers(lab: Enforced) -> None:
+def test_reason_shown_for_a_blocked_pool_depends_on_whether_the_active_run_covers_that_pool(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.commit(SECOND)
@@ -124,7 +130,7 @@ def test_reason_shown_for_a_held_pool_depends_on_which_pools_the_active_run_cove
 
 
 @pytest.mark.thorough
-def test_pool_with_open_override_is_not_reported_as_held(lab: Enforced) -> None:
+def test_pool_is_not_reported_as_held_while_a_manual_override_opens_its_gate(lab: Enforced) -> None:
     lab.commit(FIRST)
     permits.override(lab.person, f"MachineDeployment/{FIRST}")
     for text in screens(lab):
@@ -158,7 +164,7 @@ def test_cli_suggests_gate_open_and_not_submit_when_more_machines_are_down_than_
     assert lab.outdated(FIRST) == [down[1], healthy], "the controller removes one replica per write"
 
 
-def test_hold_annotation_text_is_never_offered_as_a_command(lab: Enforced) -> None:
+def test_status_never_mistakes_the_text_of_a_clusters_hold_annotation_for_a_command_to_suggest(lab: Enforced) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "kubectl drain is running; wait"
     lab.person.touch(lab.person.cluster)
     lab.commit(FIRST)
@@ -177,7 +183,7 @@ def test_stop_suggests_pausing_only_if_gate_is_inactive(lab: Enforced, live: boo
 
 
 @pytest.mark.thorough
-def test_watch_lists_held_pools(lab: Enforced) -> None:
+def test_watch_command_marks_a_pool_as_held_while_the_gate_blocks_its_rollout(lab: Enforced) -> None:
     lab.commit(CP, FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.ends_when_seen, lab.works = RUN, lambda: False

@@ -127,7 +127,7 @@ def test_commands_name_unsupported_control_plane_kind(
     assert registry.unsupported("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
 
 
-def test_strategy_advice_for_cluster_class_edits_control_plane_template_and_cluster_topology() -> None:
+def test_for_a_cluster_class_the_suggested_strategy_edits_target_the_template_and_the_cluster_topology() -> None:
     cluster = {"spec": {"topology": {"version": "v1.35.0"}}}
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
     pool = {"apiVersion": "x/v1beta2", "metadata": {"name": "a-x7k2p", "labels": labels}, "spec": {"replicas": 3}}

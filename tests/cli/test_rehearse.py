@@ -91,7 +91,7 @@ def test_rehearse_uses_machine_durations_from_snapshot(run: Run, snapshot: Path)
 
 
 @pytest.mark.thorough
-def test_pool_drain_timeout_ends_stuck_drain(run: Run, folder: Path) -> None:
+def test_rehearsal_with_a_stuck_drain_succeeds_once_the_pools_drain_timeout_expires(run: Run, folder: Path) -> None:
     limited = SNAPSHOT | {"workers": [{"name": "cpu", "replicas": 2, "drainTimeout": "15m"}]}
     stuck = ("rehearse", "--snapshot", str(written(folder, limited)), "--only", "cpu", "--fault", "stuck-drain")
     assert run(*stuck).exit_code == 0

@@ -92,7 +92,7 @@ def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_fini
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
 
 
-def test_status_sees_a_replacement_finish_after_its_run_is_deleted_if_no_soak_or_check_is_set(
+def test_status_stops_listing_a_finished_replacement_even_if_its_workflow_was_deleted(
     lab: Enforced,
 ) -> None:
     lab.commit(FIRST)

@@ -67,7 +67,7 @@ def test_submit_form_parameters_have_descriptions_and_choices(server: Server) ->
     assert [field["enum"] for field in fields if field["name"] == "scope"] == [["all", "control-plane", "workers"]]
 
 
-def test_successful_run_has_title_columns_links_summary_and_report_artifact(server: Server) -> None:
+def test_argo_server_shows_a_successful_run_with_its_title_custom_columns_links_and_report(server: Server) -> None:
     with store(server.management, 201) as repository:
         run = server.submit(template(server, WELL, repository), "scope=workers").ended()
         assert run.phase == "Succeeded", run.message
@@ -97,7 +97,7 @@ def test_failing_artifact_repository_does_not_change_the_exit_code(
         assert (result(run).exit, run.phase) == (code, phase), run.message
 
 
-def test_retry_only_repeats_the_report_and_resubmit_is_a_new_run(server: Server) -> None:
+def test_argo_retry_reruns_only_the_report_step_while_argo_resubmit_starts_a_new_run(server: Server) -> None:
     run = server.submit(template(server, BADLY), "scope=workers")
     assert result(run).exit is Exit.REFUSED
     preflight, report = began(run, "preflight"), began(run, "report")

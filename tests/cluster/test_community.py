@@ -136,7 +136,7 @@ def test_runner_role_can_read_the_provider_event_that_reports_a_deletion_held_fo
         assert [each.stage for each in observer(lab, client).poll().pools[0].deletions] == ["quorum-hold", None, None]
 
 
-def test_gate_blocks_the_providers_first_write_of_a_machine_removal_but_not_the_later_ones(lab: Lab) -> None:
+def test_gate_blocks_the_start_of_a_machines_removal_but_lets_the_provider_finish_one_that_has_begun(lab: Lab) -> None:
     def delete(target: str, user: str = PROVIDER) -> Answer:
         return lab.send("DELETE", lab.capi(target), user=user, dry_run="All")
 

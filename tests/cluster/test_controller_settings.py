@@ -149,7 +149,7 @@ def test_step_is_ended_by_the_workflow_deadline_not_by_controller_default_timeou
     )
 
 
-def test_periodic_resync_and_the_run_it_starts_use_the_controller_with_the_configured_instance_id(
+def test_resync_cron_workflow_and_the_run_it_starts_use_the_configured_argo_instance_id(
     second: Management,
 ) -> None:
     second.apply(CONTROL_PLANE)

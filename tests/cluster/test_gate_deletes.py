@@ -93,7 +93,9 @@ def test_permitted_overridden_or_exempt_delete_is_admitted(gate: Gate, name: str
     assert answer.code in (200, 202), answer.message
 
 
-def test_policy_that_gates_machine_deletion_still_gates_leaving_etcd_and_removing_a_worker(gate: Gate) -> None:
+def test_policy_that_blocks_machine_deletes_also_rejects_an_unpermitted_etcd_leave_or_worker_removal(
+    gate: Gate,
+) -> None:
     assert {HELD[name].play(gate).code for name in ("leaving etcd", "removing a worker")} == {403}
     assert {ADMITTED[name].play(gate).code for name in ("other change of a machine", "set permit")} == {200}
 

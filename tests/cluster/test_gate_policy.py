@@ -224,7 +224,7 @@ def test_policy_rejects_gated_writes_without_a_valid_permit_or_override(gate: Ga
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", ADMITTED)
-def test_policy_admits_writes_that_have_a_permit_or_an_override_or_that_need_neither(
+def test_policy_admits_permitted_writes_overridden_writes_and_writes_that_need_no_permit(
     gate: Gate, name: str, version: str
 ) -> None:
     answer = ADMITTED[name].play(gate, version)
@@ -233,9 +233,7 @@ def test_policy_admits_writes_that_have_a_permit_or_an_override_or_that_need_nei
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
-def test_removing_any_cel_clause_from_the_policy_flips_the_result_of_the_request_that_tests_it(
-    gate: Gate, name: str
-) -> None:
+def test_removing_any_cel_clause_makes_the_policy_decide_a_test_request_wrongly(gate: Gate, name: str) -> None:
     (clause, replacement), text = CLAUSES[name], json.dumps(gate.policy)
     assert text.count(clause) == 1
     gate.apply(json.loads(text.replace(clause, replacement).replace("'capi-rollout gate", "'mutant capi-rollout gate")))
@@ -293,7 +291,7 @@ def test_crd_rejects_permits_overrides_and_replacement_records_with_missing_or_i
     assert problem in gate.send("PATCH", gate.status_path, {"status": status}).message
 
 
-def test_crd_stores_every_permit_and_replacement_field_that_a_run_writes(gate: Gate, management: Management) -> None:
+def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gate, management: Management) -> None:
     then = datetime.fromisoformat(THEN)
     times = dict.fromkeys(("opened_at", "departed_at", "gone_at", "node_changed_at", "available_at"), then)
     flags = dict.fromkeys(("in_place", "scale_down", "was_ready"), True)

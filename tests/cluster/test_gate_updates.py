@@ -39,7 +39,7 @@ def test_starting_an_in_place_update_needs_a_permit_or_override(gate: Gate) -> N
         assert gate.attempt("machines/a", START).code == 200
 
 
-def test_later_steps_of_an_in_place_update_need_no_permit(gate: Gate) -> None:
+def test_machine_writes_need_no_permit_once_its_in_place_update_has_started(gate: Gate) -> None:
     gate.set_status({})
     gate.create("Machine", "updating", annotations={UPDATE: ""})
     steps: list[Object] = [
@@ -51,7 +51,9 @@ def test_later_steps_of_an_in_place_update_need_no_permit(gate: Gate) -> None:
 
 
 @pytest.mark.parametrize("owner", ["MachineSet", "RKE2ControlPlane"])
-def test_gate_admits_the_in_place_update_annotation_on_machine_set_and_rke2_machines(gate: Gate, owner: str) -> None:
+def test_starting_an_in_place_update_needs_no_permit_for_a_worker_or_an_rke2_control_plane_machine(
+    gate: Gate, owner: str
+) -> None:
     gate.set_status({})
     owners = [{"apiVersion": "test.invalid/v1", "kind": owner, "name": "other", "uid": "other"}]
     gate.create("Machine", owner.lower(), ownerReferences=owners)

@@ -61,7 +61,7 @@ def test_running_cluster_configures_only_its_own_network_namespace(local: Manage
         assert not ours & set(configuration().split())
 
 
-def test_every_cluster_process_runs_in_the_network_namespace(local: Management) -> None:
+def test_every_process_of_the_test_cluster_runs_in_its_isolated_network_namespace(local: Management) -> None:
     assert [each.name for each in processes.records() if not NETNS.samefile(f"/proc/{each.pid}/ns/net")] == []
 
 

@@ -97,7 +97,9 @@ def braked(management: Management, lab: str) -> Braked:
 
 
 @pytest.mark.plays.with_args(braked)
-def test_watch_with_arm_brake_pauses_the_rollout_after_two_deletions_and_release_lets_it_finish(played: Braked) -> None:
+def test_watch_command_with_arm_brake_flag_pauses_after_two_deletions_and_release_command_resumes(
+    played: Braked,
+) -> None:
     assert played.exit == 3, played.said
     assert "brake: " in played.said
     assert (len(played.held_at), len(played.gone)) == (2, 3)

@@ -50,7 +50,7 @@ def api_lost(management: Management, lab: str) -> Outage:
 
 
 @pytest.mark.plays.with_args(api_lost)
-def test_rollout_completes_after_an_api_outage_during_which_its_step_was_killed(played: Outage) -> None:
+def test_rollout_completes_although_the_step_pod_was_killed_during_a_workload_api_outage(played: Outage) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.unknown > 1, "more than the budget allows were out of sight"
     assert len(played.seen.seen) == 6 + 3, "three workers were replaced"

@@ -237,7 +237,9 @@ def test_preflight_reports_a_replica_change_as_scaling_and_exits_0(management: M
     assert (code, "scaling: " in said) == (0, True)
 
 
-def test_real_scale_up_is_neither_a_budget_violation_nor_unhealthy(management: Management, talos: str) -> None:
+def test_preflight_does_not_refuse_a_run_while_cluster_api_is_scaling_up_the_workers(
+    management: Management, talos: str
+) -> None:
     """New machines that are still starting are part of the scale-up, which Cluster API handles alone."""
     with changed(management, MD, {"spec": {"replicas": 5}}, {"spec": {"replicas": 3}}):
         wait_for_lab("two more machines", lambda: len(management.list("machines", labels=WORKERS)) == 5, 30, 0.2)
@@ -277,7 +279,7 @@ def test_preflight_for_an_unknown_cluster_exits_with_code_3(management: Manageme
     assert "nowhere" in done.stdout
 
 
-def test_contract_version_mismatch_exits_with_code_78(management: Management) -> None:
+def test_step_exits_78_if_the_image_is_incompatible_with_the_workflow_template(management: Management) -> None:
     assert management.guards("preflight", "--cluster-name", "x", "--contract", "0").returncode == 78
 
 

@@ -224,7 +224,7 @@ def recreated_before_the_delete(management: Management, lab: str) -> Disturbed:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(recreated_before_the_delete)
-def test_late_delete_spares_a_new_machine_with_the_same_name(played: Disturbed) -> None:
+def test_delayed_delete_request_does_not_delete_a_new_machine_with_the_same_name(played: Disturbed) -> None:
     assert played.deletes[0] == 409, "the API server compared the UID"
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
 

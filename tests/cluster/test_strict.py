@@ -95,7 +95,7 @@ def untouched(management: Management, lab: str) -> Iterator[None]:
         ("report", "Failed", 1),
     ],
 )
-def test_using_any_step_template_as_the_workflow_entrypoint_removes_no_machine(
+def test_no_machine_is_removed_if_a_submitter_overrides_the_entrypoint_with_a_single_step(
     management: Management, template: str, phase: str, exit_code: int
 ) -> None:
     run = started(management, entrypoint=template).ended()

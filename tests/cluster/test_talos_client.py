@@ -211,7 +211,7 @@ def test_operator_role_cannot_read_the_boot_id(lab: Lab, operator: Caller) -> No
     assert told == replace(operator.itself(lab.worker), up_for=told.up_for), "asked a moment later"
 
 
-def test_etcd_backup_role_is_denied(lab: Lab) -> None:
+def test_query_with_a_credential_that_has_only_the_etcd_backup_role_is_denied(lab: Lab) -> None:
     backup = lab.as_(BACKUP)
     backup.is_silent(lab.worker, NoAnswer.DENIED, "Hostname: not authorized (PERMISSION_DENIED)")
     backup.fails(lab.worker, "version", told="not authorized")

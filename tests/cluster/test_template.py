@@ -72,9 +72,7 @@ def test_scope_workers_skips_the_control_plane_step_without_an_error(management:
     assert {node["phase"] for node in run.nodes("control-plane")} == {"Skipped"}
 
 
-def test_per_cluster_config_values_reach_the_steps_through_the_site_values_parameter(
-    management: Management, workers: str
-) -> None:
+def test_steps_receive_the_cluster_specific_values_from_the_config_file(management: Management, workers: str) -> None:
     """The Workflow's `workersTimeout` stays empty, whoever submits it.
 
     Each step, even the exit handler, reads the value from `siteValues`.

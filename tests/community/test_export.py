@@ -72,7 +72,9 @@ def test_empty_image_factory_settings_are_omitted_from_the_exported_manifests(tm
         (COMMUNITY, {"overlay": {}}, "imageFactory.overlay"),
     ],
 )
-def test_an_unusable_image_factory_is_a_config_error(tmp_path: Path, top: Any, image: Any, named: str) -> None:
+def test_invalid_or_unsupported_image_factory_setting_is_a_config_error(
+    tmp_path: Path, top: Any, image: Any, named: str
+) -> None:
     with pytest.raises(SiteError, match=named):
         export(tmp_path, top, image)
 

@@ -55,7 +55,7 @@ def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdu
     assert "cp-1" not in stages(world, MINUTE)
 
 
-def test_time_spent_draining_does_not_count_toward_the_etcd_hook_timeout_if_hook_start_is_unknown(
+def test_etcd_hook_gets_a_longer_timeout_that_allows_for_the_drain_if_its_start_time_is_unknown(
     world: Simulation,
 ) -> None:
     community_faults.stop_provider(world)
@@ -68,7 +68,7 @@ def test_time_spent_draining_does_not_count_toward_the_etcd_hook_timeout_if_hook
         assert stages(world) == {"cp-1": expected}
 
 
-def test_deletion_is_reported_as_unhandled_if_the_provider_stops_while_waiting_for_etcd_quorum(
+def test_machine_is_reported_as_waiting_for_a_stopped_provider_and_not_for_etcd_quorum(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -78,7 +78,7 @@ def test_deletion_is_reported_as_unhandled_if_the_provider_stops_while_waiting_f
 
 
 @pytest.mark.parametrize(("kind", "name"), [("TalosControlPlane", "cp"), ("Cluster", "homelab")])
-def test_deletion_that_waited_for_etcd_quorum_is_reported_as_unhandled_once_the_provider_is_paused(
+def test_deleting_machines_etcd_hook_is_reported_as_not_being_processed_once_the_provider_is_paused(
     world: Simulation, kind: str, name: str
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -87,7 +87,7 @@ def test_deletion_that_waited_for_etcd_quorum_is_reported_as_unhandled_once_the_
     assert stages(world) == {"cp-1": "unserved-hook"}
 
 
-def test_second_deleting_machine_is_reported_as_not_yet_handled_by_provider_while_the_first_drains(
+def test_provider_is_reported_as_not_handling_a_second_deleted_machine_while_the_first_one_drains(
     world: Simulation,
 ) -> None:
     faults.delete(world, "cp-2")
@@ -103,7 +103,7 @@ def test_deletion_without_the_etcd_hook_blocks_all_other_deletions(world: Simula
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 
-def test_wait_for_quorum_is_reported_as_a_plain_etcd_hook_wait_if_events_cannot_be_listed(
+def test_without_access_to_events_a_wait_for_quorum_is_reported_only_as_waiting_for_the_etcd_hook(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -111,7 +111,7 @@ def test_wait_for_quorum_is_reported_as_a_plain_etcd_hook_wait_if_events_cannot_
     assert stages(world, 10 * MINUTE) == {"cp-1": "etcd-hook"}
 
 
-def test_third_party_hook_is_not_reported_as_the_etcd_hook(world: Simulation) -> None:
+def test_third_party_deletion_hook_is_not_mistaken_for_the_providers_etcd_cleanup_hook(world: Simulation) -> None:
     faults.hook(world, "cp-1")
     assert stages(world, 10 * MINUTE) == {}
 

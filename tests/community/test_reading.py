@@ -65,7 +65,7 @@ def test_first_poll_after_a_provider_upgrade_detects_a_change_to_a_field_that_is
         pytest.param(lambda world, observer: world.advance(5) or observer.poll(), id="the hook appears"),
     ],
 )
-def test_switch_to_the_community_provider_is_detected_although_the_control_plane_spec_is_unchanged(
+def test_upgrade_to_the_community_talos_provider_is_detected_without_a_control_plane_spec_change(
     poll: Callable[[Simulation, Observer], Snapshot],
 ) -> None:
     world, observer = observed()

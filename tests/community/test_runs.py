@@ -42,7 +42,9 @@ def test_each_machine_delete_waits_for_a_permit_and_its_etcd_member_leaves_after
 
 
 @pytest.mark.parametrize(("enforce", "exit", "at_once"), [(True, 0, 1), (False, 3, 3)])
-def test_in_place_updates_overlap_unless_they_are_gated(enforce: bool, exit: int, at_once: int) -> None:
+def test_control_plane_machines_update_in_place_one_at_a_time_only_in_enforce_mode(
+    enforce: bool, exit: int, at_once: int
+) -> None:
     cluster = community(enforce=enforce)
     cluster.control_plane.in_place = True
     busy: list[int] = []
@@ -72,7 +74,7 @@ def broken_replacement() -> Cluster:
     return cluster
 
 
-def test_remediation_deletes_a_machine_with_the_etcd_hook_and_mentions_the_drain_timeout() -> None:
+def test_remediation_deletes_a_machine_that_has_the_pre_terminate_hook_and_logs_a_drain_timeout_hint() -> None:
     cluster = broken_replacement()
     ended = run(cluster, **REMEDIATING)
     ended.succeeded()
@@ -81,7 +83,9 @@ def test_remediation_deletes_a_machine_with_the_etcd_hook_and_mentions_the_drain
 
 
 @pytest.mark.parametrize("flaw", ["no hook", "a peer is being cleaned up"])
-def test_remediation_only_reboots_if_the_etcd_hook_is_missing_or_another_machine_is_leaving_etcd(flaw: str) -> None:
+def test_stuck_machine_is_rebooted_but_not_deleted_if_it_lacks_the_etcd_hook_or_another_is_leaving_etcd(
+    flaw: str,
+) -> None:
     cluster = broken_replacement()
 
     def strike() -> None:
@@ -98,7 +102,7 @@ def test_remediation_only_reboots_if_the_etcd_hook_is_missing_or_another_machine
 
 
 @pytest.mark.parametrize("seconds", range(5, 70, 10))
-def test_watch_mode_run_succeeds_if_the_provider_is_upgraded_and_a_field_new_in_v1beta1_then_changes(
+def test_watch_mode_run_succeeds_if_a_provider_upgrade_adds_a_spec_field_and_a_commit_then_sets_it(
     seconds: int,
 ) -> None:
     cluster = Cluster("cp", enforce=False)

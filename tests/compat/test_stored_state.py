@@ -133,7 +133,7 @@ def test_permit_and_override_are_read_from_a_rollout_permit_of_the_earlier_relea
     assert gate.message.endswith("cp-2 is held: check storage does not pass (rebuilding) [check]")
 
 
-def test_worker_permit_that_an_earlier_release_revoked_is_still_read_as_revoked() -> None:
+def test_revoked_worker_permit_stored_by_an_earlier_release_is_read_as_revoked() -> None:
     gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").progress
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
@@ -164,7 +164,7 @@ def test_approval_request_of_a_suspended_run_is_read_from_a_lease_of_the_earlier
     assert list(memory.told) == ["2351e6a255fff096", "31241366b95ecac8", "cb4a0bc857b6995b", "6903fadd77255fd4"]
 
 
-def test_revoked_permit_of_a_suspended_run_is_read_as_the_earlier_release_stored_it() -> None:
+def test_revoked_permit_that_the_earlier_release_stored_for_a_suspended_run_is_parsed_correctly() -> None:
     gate = parse_gate(stored("suspended")["RolloutPermit"])
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:02:08"), at("00:17:26"))

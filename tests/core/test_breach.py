@@ -45,7 +45,7 @@ def test_budget_violation_suggests_a_pause_command_for_each_pool_in_rollout() ->
     assert f"{pause} machinedeployment homelab-workers cluster.x-k8s.io/paused=true" in commands
 
 
-def test_with_scope_all_a_worker_budget_violation_fails_the_control_plane_step() -> None:
+def test_too_many_workers_down_fails_the_control_plane_step_if_the_run_covers_all_pools() -> None:
     seen = snapshot(deleting("w-1"), down("w-2"), old("w-3"))
     assert last([seen], parameters(scope="all"), CP).exit is Exit.REFUSED
 
@@ -101,12 +101,12 @@ def test_g5_missing_replicas_fail_the_run_after_three_polls_and_thirty_seconds()
     assert rules(verdicts[-1]) == {"G5"}
 
 
-def test_missing_replicas_fail_the_run_only_at_the_third_poll_even_if_enough_time_has_passed() -> None:
+def test_replicas_must_be_missing_for_three_polls_to_fail_the_run_even_if_the_polls_are_far_apart() -> None:
     verdicts = watch(gap(0, 60, 61), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, Exit.REFUSED]
 
 
-def test_g5_missing_replica_timer_resets_when_the_replica_appears() -> None:
+def test_time_that_a_replica_has_been_missing_is_reset_when_its_machine_appears_under_budget_rule_g5() -> None:
     whole = snapshot(starting("w-4"), machine("w-5"), old("w-3"), at=after(20))
     verdicts = watch([*gap(0, 10), whole, *gap(30, 40, 50)], parameters(), WORKERS)
     assert all(v.exit is None for v in verdicts)

@@ -181,7 +181,7 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_gap_between_two_pods_adds_at_most_five_minutes_to_the_runs_timers(gap: int) -> None:
+def test_downtime_during_a_pod_restart_adds_at_most_five_minutes_to_the_runs_timers(gap: int) -> None:
     """The five-minute cap applies to every stored duration, because the clocks of the old and the
     new pod may differ.
     """
@@ -200,7 +200,7 @@ def test_gap_between_two_pods_adds_at_most_five_minutes_to_the_runs_timers(gap: 
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_pod_restart_changes_no_persisted_run_state_except_timestamps_from_the_pods_clock(gap: int) -> None:
+def test_pod_restart_keeps_the_persisted_run_state_and_adjusts_only_times_taken_from_the_pods_clock(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
     for field in fields(RunState):
@@ -211,7 +211,7 @@ def test_pod_restart_changes_no_persisted_run_state_except_timestamps_from_the_p
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_new_pod_measures_object_ages_from_zero_after_a_long_gap_or_if_its_clock_is_behind(
+def test_new_pod_distrusts_earlier_object_timestamps_after_a_long_gap_or_if_its_clock_is_behind(
     gap: int, anew: bool
 ) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
@@ -231,7 +231,9 @@ def test_lease_stores_the_startup_progress_only_of_machines_that_are_starting_or
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])
-def test_clock_jump_does_not_shorten_how_long_a_starting_and_a_deleting_machine_may_both_be_down(ahead: int) -> None:
+def test_clock_jump_does_not_shorten_the_grace_period_for_two_control_plane_machines_being_down_at_once(
+    ahead: int,
+) -> None:
     """After the API server's clock jumps forward, the Machine's deletion would appear older than the grace period."""
     pair = (deleting("cp-2", since=after(0)), down("cp-4", created_at=after(-600)), old("cp-3"))
     run = Step().see(at(0, 0), *(at(second, ahead, *pair) for second in (10, 129)))

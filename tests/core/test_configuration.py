@@ -84,7 +84,7 @@ def test_rollout_strategy_error_includes_the_path_of_the_offending_field() -> No
     assert fields == ["type", "rollingUpdate.maxSurge", "rollingUpdate.maxUnavailable"]
 
 
-def test_control_plane_of_one_is_refused_and_of_two_needs_an_opt_in() -> None:
+def test_preflight_refuses_one_control_plane_replica_and_accepts_two_only_if_explicitly_allowed() -> None:
     def of(replicas: int, **changes: object) -> str:
         return "".join(found(snapshot(*OLD, pools=(pool(CP, replicas=replicas), pool(WORKERS))), **changes))
 
@@ -101,7 +101,7 @@ def test_run_is_refused_if_it_targets_a_control_plane_or_workers_that_the_cluste
     assert found(workers, scope="workers") == found(control_plane) == found(control_plane, scope="control-plane") == []
 
 
-def test_all_paused_objects_in_scope_are_listed_in_order() -> None:
+def test_poll_lists_the_paused_cluster_pools_and_machines_that_affect_the_run() -> None:
     pools = (pool(CP, paused=("TalosControlPlane homelab-cp",)), pool(WORKERS, paused=("MachineSet x", "MachineSet y")))
     seen = snapshot(machine("w-1", paused=True), machine("w-2"), pools=pools, cluster=replace(CLUSTER, paused=True))
     workers = ["MachineSet x", "MachineSet y", "Machine w-1"]

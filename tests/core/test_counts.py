@@ -49,7 +49,7 @@ def test_each_scope_counts_its_own_replicas_and_machines() -> None:
     assert found["workers"].living == 4, "w-2 to w-5: a stranger is none of the pool's, a deleting one is on its way"
 
 
-def test_recently_available_machine_with_stale_status_still_counts_as_available() -> None:
+def test_available_machine_still_counts_as_available_shortly_after_its_status_stops_being_current() -> None:
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
     memory = advance(RunState(started_at=NOON), before, parameters()).memory
     workers = budgets(advance(memory, now, parameters()))[1]
@@ -110,7 +110,7 @@ def test_control_plane_budget_still_applies_if_the_cluster_wide_budget_is_larger
     assert [*counted(budgetScope="cluster", maxConcurrentUnavailable="2")] == ["cluster", "control-plane"]
 
 
-def test_overlap_of_a_starting_and_a_deleting_machine_is_recorded_only_for_the_control_plane() -> None:
+def test_only_control_plane_counts_note_that_a_new_machine_is_starting_while_another_is_deleting() -> None:
     new = down("cp-4", created_at=NOON)
     found = counted(deleting("cp-2"), new, old("cp-3"))
     assert (found["control-plane"].handover, found["workers"].handover) == (new, None)

@@ -36,7 +36,7 @@ def overlap(at: datetime = NOON, **changes: object) -> Snapshot:
     return snapshot(deleting("cp-2", since=NOON), new(**changes), old("cp-3"), at=at)
 
 
-def test_rule_g3_lets_one_control_plane_machine_start_while_another_is_deleted_and_names_both() -> None:
+def test_one_starting_and_one_deleting_control_plane_machine_are_tolerated_and_reported_under_rule_g3() -> None:
     verdict = last([overlap()], parameters(), CP)
     assert verdict.exit is None
     assert "G3" in rules(verdict)
@@ -44,7 +44,7 @@ def test_rule_g3_lets_one_control_plane_machine_start_while_another_is_deleted_a
 
 
 @pytest.mark.parametrize(("grace", "second", "ends"), [("2m", 119, False), ("2m", 120, True), ("0s", 0, True)])
-def test_two_replacements_may_overlap_for_a_grace_period_that_starts_with_the_second_deletion(
+def test_deleting_a_control_plane_machine_before_the_new_one_is_ready_is_tolerated_for_a_grace_period(
     grace: str, second: int, ends: bool
 ) -> None:
     verdict = last([overlap(at=after(second))], parameters(handoverGrace=grace), CP)
@@ -58,13 +58,13 @@ def test_two_replacements_may_overlap_for_a_grace_period_that_starts_with_the_se
     [{"node": ""}, {"pool": "", "foreign": "has no owner"}],
     ids=["no-node", "stranger"],
 )
-def test_overlap_with_a_deletion_is_not_tolerated_for_an_orphaned_machine_or_one_without_a_node(
+def test_run_fails_if_a_machine_is_deleted_while_the_new_one_is_orphaned_or_has_no_node(
     wrong: dict[str, object],
 ) -> None:
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_outdated_machine_may_be_starting_during_another_deletion_only_if_it_is_the_newest_machine() -> None:
+def test_deletion_while_an_outdated_machine_is_starting_is_tolerated_only_if_that_machine_is_the_newest() -> None:
     """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
@@ -106,13 +106,15 @@ def test_three_starting_or_deleting_control_plane_machines_violate_a_budget_of_t
     ],
     ids=["none is deleting", "three are down", "workers"],
 )
-def test_overlap_exception_does_not_apply_to_workers_or_to_two_starting_machines(machines: tuple[Machine, ...]) -> None:
+def test_two_machines_down_fail_the_run_if_they_are_workers_or_if_both_are_starting(
+    machines: tuple[Machine, ...],
+) -> None:
     """The real provider produces the two control-plane cases when Nodes are slow to become Ready."""
     verdict = last([snapshot(*machines)], parameters(), machines[0].scope)
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_two_workers_down_fail_the_run_even_while_two_control_plane_machines_down_are_tolerated() -> None:
+def test_run_fails_for_two_workers_down_even_while_it_tolerates_two_control_plane_machines_down() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -120,19 +122,19 @@ def test_two_workers_down_fail_the_run_even_while_two_control_plane_machines_dow
     assert "control-plane:" not in verdict.sentence
 
 
-def test_starting_and_deleting_machine_at_the_same_time_do_not_count_as_missing_replicas() -> None:
+def test_run_does_not_fail_while_a_new_machine_is_starting_and_the_next_one_is_deleting() -> None:
     looks = [overlap(at=after(second)) for second in (0, 20, 40, 60)]
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_run_polls_again_when_the_grace_period_for_two_overlapping_replacements_ends() -> None:
+def test_next_poll_is_due_when_a_new_machines_grace_period_to_become_ready_during_a_deletion_ends() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 
 @pytest.mark.parametrize(("began", "code"), [(-3_600, Exit.REFUSED), (-10_800, None)])
-def test_deleting_the_next_machine_while_a_slow_one_starts_is_tolerated_only_if_the_run_saw_it_created(
+def test_slow_starting_machine_is_exempt_from_the_budget_only_if_it_was_created_during_the_run(
     began: float, code: Exit | None
 ) -> None:
     """The machine takes two hours to get a Node, each stage within the timeout.

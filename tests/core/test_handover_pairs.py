@@ -46,7 +46,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ],
     ids=["second-commit", "larger-commit", "revert", "both"],
 )
-def test_commit_or_revert_does_not_change_the_grace_period_for_a_starting_and_a_deleting_machine(
+def test_new_commit_does_not_change_how_long_one_machine_may_start_while_another_is_being_deleted(
     starting: dict[str, object], third: Machine, restart: bool
 ) -> None:
     run = Step().see(pair(1))
@@ -68,19 +68,21 @@ def test_pod_restarts_do_not_extend_how_long_two_control_plane_machines_may_be_d
     assert run.see(pair(121, **COMMITTED)).last.exit is Exit.REFUSED
 
 
-def test_pod_restart_after_an_hour_does_not_extend_how_long_two_control_plane_machines_may_be_down() -> None:
+def test_run_fails_if_the_same_two_control_plane_machines_are_still_down_when_its_pod_restarts_1h_later() -> None:
     run = Step().see(pair(1)).restart(3_600, renewed=5).see(pair(3_600))
     assert run.last.exit is Exit.REFUSED
 
 
-def test_newest_machine_may_briefly_start_while_another_is_deleted_even_if_a_commit_has_outdated_it() -> None:
+def test_overlap_of_a_starting_and_a_deleting_machine_is_tolerated_even_if_the_starting_one_is_outdated() -> None:
     run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("age", [after(-599), NOON, after(-1)])
-def test_overlap_of_a_deleting_and_an_outdated_starting_machine_fails_the_run_if_a_third_is_newer(age: object) -> None:
+def test_run_fails_if_one_machine_is_deleting_while_an_outdated_one_that_is_not_the_newest_is_starting(
+    age: object,
+) -> None:
     younger = machine("cp-3", created_at=age)
     run = Step().see(pair(1, generation=2, third=younger, **COMMITTED))
     assert run.last.exit is Exit.REFUSED
@@ -104,7 +106,7 @@ def test_new_machine_that_becomes_ready_then_fails_during_another_deletion_viola
 
 
 @pytest.mark.parametrize(("age", "excused"), [(2_699, True), (2_700, False)])
-def test_machine_starting_for_longer_than_the_timeout_may_not_begin_to_overlap_with_a_deletion(
+def test_run_fails_if_a_deletion_begins_while_a_new_machine_is_past_its_startup_timeout(
     age: int, excused: bool
 ) -> None:
     """A machine starting for longer than controlPlaneTimeout (45m) counts as stuck, but an overlap that is already
@@ -118,7 +120,7 @@ def test_machine_starting_for_longer_than_the_timeout_may_not_begin_to_overlap_w
         assert run.see(pair(120, **born)).last.exit is Exit.REFUSED
 
 
-def test_grace_period_for_a_deleting_machine_does_not_restart_when_a_second_new_machine_starts() -> None:
+def test_time_allowed_for_deleting_one_machine_while_another_starts_is_not_reset_by_a_second_new_machine() -> None:
     """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
     just begun.
     """
@@ -135,7 +137,7 @@ def test_grace_period_for_a_deleting_machine_does_not_restart_when_a_second_new_
 
 
 @pytest.mark.parametrize("change", [{"uid": "uid-another"}, {"name": "cp-9", "uid": "uid-cp-9"}], ids=str)
-def test_budget_exemption_for_a_starting_machine_does_not_pass_to_another_not_ready_machine(
+def test_only_the_recorded_starting_machine_is_exempt_from_the_budget_and_no_other_not_ready_one(
     change: dict[str, object],
 ) -> None:
     """The not-Ready machine is neither up to date nor the newest, so it could be tolerated only if mistaken for the
@@ -146,7 +148,7 @@ def test_budget_exemption_for_a_starting_machine_does_not_pass_to_another_not_re
     assert run.last.exit is Exit.REFUSED
 
 
-def test_grace_period_starts_again_for_each_new_pair_of_a_starting_and_a_deleting_machine() -> None:
+def test_each_overlap_of_one_machine_starting_and_another_being_deleted_gets_its_own_grace_period() -> None:
     run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
     run.see(make_poll(701, *second), make_poll(819, *second))
@@ -154,7 +156,7 @@ def test_grace_period_starts_again_for_each_new_pair_of_a_starting_and_a_deletin
     assert run.see(make_poll(820, *second)).last.exit is Exit.REFUSED
 
 
-def test_third_unavailable_machine_fails_the_run_during_a_tolerated_replacement_overlap() -> None:
+def test_run_fails_if_a_third_machine_goes_down_while_one_is_deleting_and_another_is_starting() -> None:
     """One deleting plus one starting machine is tolerated; a third machine down, or a second deletion, fails the run at
     once.
     """
@@ -164,7 +166,7 @@ def test_third_unavailable_machine_fails_the_run_during_a_tolerated_replacement_
     assert run.last.exit is Exit.REFUSED
 
 
-def test_run_fails_at_its_first_poll_if_a_deletion_has_overlapped_a_machine_start_for_too_long() -> None:
+def test_run_fails_at_once_if_one_machine_has_been_deleting_for_too_long_while_another_is_starting() -> None:
     assert Step().see(pair(120)).last.exit is Exit.REFUSED
     assert Step().see(pair(3_600, **COMMITTED)).last.exit is Exit.REFUSED
 
@@ -174,7 +176,7 @@ def test_run_fails_at_its_first_poll_if_a_deletion_has_overlapped_a_machine_star
     [({"updating": "annotation update-in-progress is set"}, "G2"), ({"unmet": ("StorageSettled is False",)}, "G5")],
     ids=str,
 )
-def test_ready_machine_that_is_updating_or_lacks_a_required_condition_does_not_count_as_starting(
+def test_g3_does_not_excuse_a_ready_machine_that_is_updating_or_lacks_a_required_condition(
     why: dict[str, object], rule: str
 ) -> None:
     """The machine has been Ready for a month, so it does not qualify for the exception for never-Ready machines."""
@@ -190,7 +192,7 @@ def out_of_sight(seen: Snapshot) -> Snapshot:
     return replace(seen, cluster=NO_PROBE)
 
 
-def test_new_machine_that_was_allowed_to_overlap_a_deletion_does_not_fail_the_run_during_an_outage() -> None:
+def test_workload_api_outage_while_two_control_plane_replacements_overlap_does_not_fail_the_run() -> None:
     """cp-5 was created because cp-4 became Ready, but cp-4's status shows this only once the workload API is reachable
     again.
     """

@@ -60,7 +60,7 @@ def test_precondition_fails_if_an_outdated_machines_host_has_a_power_fault_or_do
     assert unmet(machines=(*OLD[:2], machine("w-3")), dead="w-3") == []
 
 
-def test_dead_host_is_reported_for_a_machine_in_an_old_machine_set_that_is_not_yet_marked_outdated() -> None:
+def test_host_power_precondition_also_covers_a_machine_of_which_only_the_machine_set_is_marked_outdated() -> None:
     workers = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True),))
     machines = (*OLD[:2], machine("w-3", machine_set="uid-old"))
     assert unmet(machines=machines, workers=workers, dead="w-3") == ["failed host-power/w-3"]
@@ -87,7 +87,7 @@ def test_host_check_is_unknown_if_the_only_spare_host_is_still_being_cleaned() -
     assert unmet(dead="w-1", releasing="a") == ["unknown host-power/w-1"]
 
 
-def test_spare_host_does_not_make_up_for_a_power_fault_that_would_block_a_machine_deletion() -> None:
+def test_power_fault_that_would_block_a_machine_deletion_fails_the_precondition_despite_a_spare_host() -> None:
     assert unmet(dead="w-1", free="a", problem=replace(BROKEN, blocks_deletion=True)) == ["failed host-power/w-1"]
 
 
@@ -112,7 +112,7 @@ def test_precondition_fails_if_another_pending_machine_could_take_the_host_that_
     assert unmet(waiting=(wants("cp-1"),)) == []
 
 
-def test_two_machines_do_not_compete_for_a_host_if_either_can_use_another_free_host() -> None:
+def test_precondition_passes_if_two_machines_want_the_same_host_but_one_can_use_another_free_host() -> None:
     assert unmet(waiting=(wants("w-1 w-2"),), free="a") == []
     assert unmet(waiting=(wants("w-1 a"),), free="a", misfit="a") == []
     two = wants("w-1 w-2"), wants("w-1 w-2", "second")
@@ -123,7 +123,7 @@ def test_free_host_that_another_pending_machine_could_take_does_not_count_as_a_s
     assert unmet(waiting=(wants("a"),), free="a", dead="w-1") == ["failed host-power/w-1"]
 
 
-def test_missing_replica_of_another_pool_counts_as_competing_for_hosts() -> None:
+def test_host_prediction_counts_another_pools_missing_machine_as_also_needing_a_host() -> None:
     assert unmet(cp=OLD_CP[1:], cp_misfit="w-1 w-2") == ["failed host-contention/w-3"]
     assert unmet(cp=OLD_CP[1:], releasing="cp-1") == []
 
@@ -150,7 +150,7 @@ def test_host_precondition_passes_while_the_pool_is_in_the_middle_of_replacing_a
     assert unmet(**world, dead="w-3") == ["failed host-power/w-3"]
 
 
-def test_machine_from_a_reverted_commit_that_never_got_a_host_does_not_fail_the_host_precondition() -> None:
+def test_host_precondition_passes_although_a_reverted_commit_left_a_machine_that_never_got_a_host() -> None:
     stuck = replace(NEWCOMER, outdated=("template",))
     assert unmet(machines=(stuck, *OLD[1:]), free="w-1", waiting=(wants("", machine="w-4"),)) == []
 
@@ -165,7 +165,7 @@ def test_host_check_is_unknown_if_a_machines_host_cannot_be_identified_even_with
     assert unmet(machines=(old("w-1", has_host=False), *OLD[1:]), free="a") == ["unknown host-match/w-1"]
 
 
-def test_waiving_an_unknown_host_template_match_does_not_waive_the_host_power_check() -> None:
+def test_host_power_precondition_still_fails_when_the_host_match_precondition_is_waived() -> None:
     world = {"unknown": "the class has no status", "dead": "w-1", "free": "a"}
     assert unmet(**world) == [f"unknown host-match/{WORKERS.name}"]
     assert "failed host-power/w-1" in unmet(**world | {"free": ""}, waivers=("host-match",))

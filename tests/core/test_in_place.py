@@ -161,7 +161,7 @@ def test_failed_update_is_reported_at_once_and_in_the_timeout_message() -> None:
 @pytest.mark.parametrize(
     ("hung", "awaited"), [(updating("w-1"), "rebooting"), (updated("w-1", 0, old_kubelet="v1.34.9"), "v1.34.9")]
 )
-def test_a_timeout_names_what_the_update_waits_for(hung: Machine, awaited: str) -> None:
+def test_timeout_message_says_what_a_stuck_in_place_update_is_waiting_for(hung: Machine, awaited: str) -> None:
     last = step().see(workers(0, hung), workers(2 * HOUR, hung)).last
     assert last.exit is Exit.TIMED_OUT
     assert awaited in last.sentence
@@ -212,7 +212,7 @@ def test_preflight_warns_that_updates_of_an_unsupported_control_plane_are_not_ga
     ("minutes", "selected", "moves", "warns"),
     [(5, "w-1", True, True), (30, "w-1", True, False), (5, "cp-1", True, False), (5, "w-1", False, False)],
 )
-def test_preflight_warns_of_a_machine_health_check_that_a_reboot_would_trigger(
+def test_preflight_warns_if_the_reboot_of_an_in_place_update_could_trigger_a_machine_health_check(
     minutes: int, selected: str, moves: bool, warns: bool
 ) -> None:
     check = HealthCheck("nodes", None, (selected,), timedelta(minutes=minutes))

@@ -56,7 +56,9 @@ def last_third(scope: Scope) -> dict[str, tuple[int, tuple[Machine, ...]]]:
 
 
 @pytest.mark.parametrize(("scope", "case"), [(scope, case) for scope in SCOPES for case in last_third(scope)])
-def test_preflight_lets_the_run_start_when_only_the_last_replacement_is_unfinished(scope: Scope, case: str) -> None:
+def test_preflight_does_not_treat_a_rollout_as_complete_while_its_last_machine_is_being_replaced(
+    scope: Scope, case: str
+) -> None:
     limit, machines = last_third(scope)[case]
     ending = ask(snapshot(*machines), maxConcurrentUnavailable=str(limit))
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE), ending.sentence
@@ -89,7 +91,7 @@ DOUBTS = {
 
 
 @pytest.mark.parametrize("case", DOUBTS)
-def test_uncertain_machine_or_pool_state_is_never_converged_or_complete(case: str) -> None:
+def test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain(case: str) -> None:
     one, changes = DOUBTS[case]
     seen = snapshot(one, machine("w-2"), machine("w-3"), pools=(pool(CP), pool(WORKERS, **changes)))
     assert ask(seen).decision not in (Decision.CONVERGED, Decision.SCALING)
@@ -165,7 +167,9 @@ def test_machine_that_never_becomes_available_times_out() -> None:
 
 @pytest.mark.parametrize("scope", SCOPES)
 @pytest.mark.parametrize("replicas", [4, 5])
-def test_replica_change_fails_the_run_without_pause_commands(scope: Scope, replicas: int) -> None:
+def test_changing_replicas_during_a_rollout_fails_the_run_but_does_not_suggest_pausing(
+    scope: Scope, replicas: int
+) -> None:
     changed = replace(pool(scope, generation=2), replicas=replicas)
     other = pool(WORKERS if scope is CP else CP)
     rolling = old(f"{STEM[scope]}-1"), machine(f"{STEM[scope]}-2"), machine(f"{STEM[scope]}-3")

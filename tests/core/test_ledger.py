@@ -49,7 +49,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_remediation_action_stops_counting_against_the_limit_only_after_24_hours_and_a_pool_change(
+def test_remediation_action_counts_against_the_limit_until_it_is_a_day_old_and_the_pool_spec_changed(
     hours: float, generation: int, counts: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
@@ -69,7 +69,7 @@ def test_remediation_action_stops_counting_against_the_limit_only_after_24_hours
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_remediation_record_is_dropped_only_after_a_day_once_its_machine_is_gone_and_no_budget_counts_it(
+def test_remediation_record_is_kept_for_a_day_and_while_its_machine_exists_or_a_budget_counts_it(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=state),))
@@ -83,7 +83,7 @@ def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> Non
     assert with_act(ledger, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
 
 
-def test_refused_remediation_actions_are_looked_up_per_machine() -> None:
+def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_machine() -> None:
     refused = [replace(ACT, uid=uid, state=State.REFUSED) for uid in ("uid-w-1", "uid-w-2")]
     done = replace(ACT, action=Action.DELETE, state=State.PROVEN)
     assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)

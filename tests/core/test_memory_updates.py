@@ -102,7 +102,7 @@ JUMPED = {"server_ahead": timedelta(hours=1)}
         "it has jumped",
     ],
 )
-def test_period_of_stable_connectivity_restarts_after_a_poll_gap_an_outage_or_a_clock_jump(
+def test_count_of_consecutive_good_polls_is_reset_by_a_long_gap_an_outage_or_a_clock_jump(
     looks: list[Snapshot], steady: Streak | None
 ) -> None:
     assert taught(looks).steady == steady

@@ -82,7 +82,7 @@ def test_second_stall_after_some_progress_gets_a_new_notification_id() -> None:
     assert one.id != two.id
 
 
-def test_reboot_causes_one_notification_and_only_from_the_run_that_has_performed_it() -> None:
+def test_run_sends_one_notification_for_its_own_reboot_and_none_for_another_runs_reboot() -> None:
     poll = at(NOON)
     assert told(poll, [replace(REBOOT, state=State.INTENDED), replace(REBOOT, run="another")]) == []
     (message,) = told(poll, [REBOOT])

@@ -29,7 +29,7 @@ def test_control_plane_budget_violation_fails_a_workers_run(names: tuple[str, ..
     assert verdict.sentence.startswith("control-plane: ")
 
 
-def test_control_plane_run_notifies_at_once_if_too_many_workers_are_down_and_fails_when_it_ends() -> None:
+def test_too_many_workers_down_makes_a_control_plane_run_notify_at_once_but_fail_only_at_its_end() -> None:
     seen = snapshot(*ROLLING_CP, *TWO_WORKERS)
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None

@@ -29,7 +29,7 @@ def next_pod(first: Machine = BOOTING) -> Step:
 @pytest.mark.parametrize("lease", [True, False], ids=["resumed", "first pod"])
 @pytest.mark.parametrize("report", [{}, DARK], ids=["frozen", "stale"])
 @pytest.mark.parametrize("case", MOVED_ON)
-def test_new_pod_tolerates_a_starting_and_a_deleting_machine_until_the_outage_times_out(
+def test_pod_started_during_an_outage_reports_no_budget_violation_for_a_starting_and_a_deleting_machine(
     case: str, report: dict[str, object], lease: bool
 ) -> None:
     machines = (replace(JOINED, **report), *MOVED_ON[case], old("cp-3"))
@@ -40,7 +40,7 @@ def test_new_pod_tolerates_a_starting_and_a_deleting_machine_until_the_outage_ti
 
 
 @pytest.mark.parametrize(("ready", "code"), [(Ready.TRUE, None), (Ready.FALSE, Exit.REFUSED)])
-def test_not_ready_machine_is_tolerated_during_an_outage_but_counts_against_the_budget_after_it(
+def test_not_ready_machine_counts_against_the_budget_only_once_the_workload_api_is_reachable_again(
     ready: Ready, code: Exit | None
 ) -> None:
     step = next_pod().see(dark(150, JOINED, NEXT, old("cp-3")))
@@ -66,7 +66,7 @@ def test_machines_down_beyond_a_normal_replacement_violate_the_budget_even_durin
 
 
 @pytest.mark.parametrize(("node", "code"), [("node", None), ("", Exit.REFUSED)])
-def test_new_worker_with_a_node_is_exempt_from_the_budget_after_a_pod_restart_during_an_outage(
+def test_pod_restarted_during_a_workload_api_outage_does_not_count_a_new_worker_with_a_node_as_down(
     node: str, code: Exit | None
 ) -> None:
     new = starting("w-4", after(-600))

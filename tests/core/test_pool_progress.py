@@ -40,7 +40,7 @@ def test_message_gives_the_reason_why_a_machine_is_not_ready(case: str) -> None:
     assert said(one, machine("w-2")) == f"MachineDeployment homelab-workers: 1 not Ready (w-1: {why})"
 
 
-def test_message_groups_machines_by_reason() -> None:
+def test_message_about_an_unfinished_pool_groups_its_machines_as_deleting_not_ready_or_outdated() -> None:
     machines = (deleting("w-1"), deleting("w-2", deletion=""), down("w-3"), old("w-4"), machine("w-5"))
     assert said(*machines, replicas=4, unknown=("MetalMachines are not granted",), unfinished=("an old set",)) == (
         "MachineDeployment homelab-workers: 2 deleting (w-1: DrainingNode, w-2), 1 not Ready (w-3: NotReady), "

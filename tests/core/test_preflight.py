@@ -62,7 +62,7 @@ def test_up_to_date_cluster_is_converged_at_the_first_poll(scope: str, count: in
     assert says(ending.sentence, "Cluster default/homelab", f"{count} machines")
 
 
-def test_pool_whose_up_to_date_state_is_unknown_is_treated_as_rolling_and_the_reason_is_reported() -> None:
+def test_preflight_assumes_a_rollout_and_reports_why_if_it_cannot_tell_whether_a_pool_is_up_to_date() -> None:
     assert says(ask(snapshot(pools=with_workers(unknown=("not granted",)))).sentence, "0 of 3", "not granted")
 
 
@@ -91,7 +91,7 @@ def test_preflight_treats_a_rollout_as_unfinished_if_a_machine_became_ready_unde
     assert ask(snapshot(fresh, machine("cp-2"), machine("cp-3"))).decision is decision
 
 
-def test_newer_run_supersedes_this_one_before_any_configuration_refusal() -> None:
+def test_preflight_reports_that_a_newer_run_supersedes_this_one_instead_of_refusing_a_paused_cluster() -> None:
     ending = ask(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), "capi-homelab-cp-1-g7", tcpGeneration="6")
     assert (ending.decision, ending.exit) == (Decision.SUPERSEDED, Exit.DONE)
     assert "capi-homelab-cp-1-g7" in ending.sentence
@@ -145,7 +145,7 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_preflight_sees_no_rollout_in_an_up_to_date_pool_with_an_extra_machine_or_two_machines_down(
+def test_preflight_reports_scaling_or_unhealthy_if_an_up_to_date_pool_has_extra_or_down_machines(
     machines: tuple,
 ) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
@@ -312,7 +312,7 @@ def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget()
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_preflight_continues_the_rollout_if_both_pools_are_replacing_their_last_machine() -> None:
+def test_preflight_lets_the_run_proceed_if_control_plane_and_workers_are_each_on_their_last_machine() -> None:
     """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
     resubmitted.
     """

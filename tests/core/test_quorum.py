@@ -115,7 +115,9 @@ def test_unresponsive_machine_with_two_healthy_etcd_peers_is_safe_to_remediate()
         ("Q-unmatched", {"member_id": 102}),
     ],
 )
-def test_anomaly_in_one_peers_etcd_view_forbids_remediation(rule: str, view: dict[str, object]) -> None:
+def test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status(
+    rule: str, view: dict[str, object]
+) -> None:
     assert rule in doubts(**view)
 
 

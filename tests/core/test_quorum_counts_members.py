@@ -39,7 +39,9 @@ def test_stale_etcd_member_forbids_remediation(member: Member, size: int) -> Non
 
 
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_stale_etcd_member_forbids_remediation_even_if_the_stuck_machine_has_left_etcd(member: Member) -> None:
+def test_leftover_etcd_member_without_a_machine_forbids_remediation_even_if_the_stuck_machine_left_etcd(
+    member: Member,
+) -> None:
     """The exception is a stale member with the stuck machine's name and address, which looks the same as that machine's
     own member.
     """
@@ -129,7 +131,7 @@ def test_two_machines_with_the_same_name_forbid_remediation() -> None:
 
 
 @pytest.mark.parametrize("other", [0, 2], ids=["target", "neighbour"])
-def test_two_machines_and_two_members_with_the_same_name_forbid_remediation(other: int) -> None:
+def test_remediation_is_forbidden_if_two_etcd_members_and_their_nodes_share_one_name(other: int) -> None:
     """Only their addresses distinguish the two machines and the two etcd members, which is not enough to match them
     safely.
     """
@@ -140,7 +142,7 @@ def test_two_machines_and_two_members_with_the_same_name_forbid_remediation(othe
 
 
 @pytest.mark.parametrize("number", [0, 1, 2])
-def test_member_at_another_machines_address_forbids_remediation(number: int) -> None:
+def test_remediation_is_forbidden_if_an_etcd_members_peer_url_is_not_an_address_of_its_own_machine(number: int) -> None:
     for at in {url(n) for n in (0, 1, 2, 90)} - {url(number)}:
         members = tuple(own(n, at=at if n == number else "") for n in range(3))
         assert "Q-unmatched" in rules(Told(machines(3), members, DARK)), at
@@ -160,7 +162,9 @@ def test_remediation_is_forbidden_if_two_etcd_members_have_each_others_addresses
     ],
     ids=["second-address", "ipv6", "ipv6-spelled-out", "beside-a-name"],
 )
-def test_member_may_match_any_of_its_machines_addresses(addresses: tuple[str, ...], at: str) -> None:
+def test_etcd_member_matches_its_machine_if_its_peer_url_has_any_of_the_machines_addresses(
+    addresses: tuple[str, ...], at: str
+) -> None:
     cps = machines(3)
     cps[0] = replace(cps[0], addresses=addresses)
     assert rules(Told(cps, (own(0, at=at), own(1), own(2)), DARK)) == set()

@@ -128,7 +128,7 @@ def views(size: int, states: tuple[str, ...], rows: tuple[Row, ...]) -> dict[str
 
 
 @pytest.mark.parametrize("size", range(1, 6))
-def test_quorum_rules_allow_exactly_what_the_vote_counting_oracle_proves_safe(size: int) -> None:
+def test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_in_every_case(size: int) -> None:
     cps = machines(size)
     unsafe, timid, allowed = [], [], set()
     for states, rows in worlds(size):

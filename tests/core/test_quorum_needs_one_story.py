@@ -7,7 +7,7 @@ from tests.core.etcd_lists import DARK, Told, healthy, machines, own, rules, sta
 
 
 @pytest.mark.parametrize("number", [1, 2])
-def test_one_peer_with_a_different_member_list_forbids_remediation(number: int) -> None:
+def test_remediation_is_forbidden_if_one_etcd_member_reports_a_different_member_list(number: int) -> None:
     """The differing peer may be the last one queried: no single member list is trusted for the others."""
     seen: dict[str, tuple[Member, ...]] = {
         "one more": healthy(3, stale("node-9", url(90))),

@@ -38,7 +38,7 @@ def test_healthy_cluster_or_normal_rollout_produces_no_informational_findings() 
     assert said(snapshot()) == said(snapshot(old("w-1"), down("w-2"), deleting("w-3"))) == []
 
 
-def test_note_about_one_machine_starting_while_another_is_deleted_names_both_and_the_deadline() -> None:
+def test_message_names_both_machines_and_the_deadline_when_one_starts_while_another_is_deleted() -> None:
     pair = (deleting("cp-2", since=NOON), old("cp-3"))
     new = down("cp-4", created_at=NOON)
     (line,) = said(snapshot(*pair, new, at=after(30)))
@@ -57,7 +57,7 @@ def test_message_about_a_workload_api_outage_gives_its_cause_start_time_and_dead
     assert says(workers, "[G4]", "w-1, w-2, w-3")
 
 
-def test_run_reports_which_machines_have_conditions_from_an_older_cluster_api_under_rule_g4() -> None:
+def test_run_names_the_machines_whose_conditions_were_written_by_an_older_cluster_api() -> None:
     seen = make_poll(30, w_1={"unread": True}, w_2={"unread": True})
     assert says(said(make_poll(0), seen)[-1], "[G4]", "w-1, w-2", "older Cluster API")
 
@@ -90,7 +90,7 @@ def test_pauses_snapshot_notes_and_spec_changes_are_reported_as_informational_fi
     assert said(snapshot(cluster=replace(CLUSTER, paused=True)))[0].startswith("Cluster homelab is paused")
 
 
-def test_short_machine_health_check_timeout_is_informational_only_if_remediation_is_disabled() -> None:
+def test_too_short_machine_health_check_timeout_gives_a_notice_only_while_remediation_is_disabled() -> None:
     """With remediation enabled, preflight refuses the run instead of reporting an informational finding."""
     hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]

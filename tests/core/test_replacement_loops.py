@@ -51,7 +51,7 @@ def times_out_at(polls: Iterable[Snapshot], *, restarts: bool = False, step: Ste
 
 @pytest.mark.parametrize("restarts", [False, True], ids=["one pod", "a pod for each poll"])
 @pytest.mark.parametrize("life", LIVES)
-def test_endless_replacement_of_one_replica_times_out(life: str, restarts: bool) -> None:
+def test_run_times_out_if_the_same_replica_is_replaced_over_and_over(life: str, restarts: bool) -> None:
     step = Step(scope=WORKERS)
     second = times_out_at(loop(LIVES[life], 30), restarts=restarts, step=step)
     assert second is not None

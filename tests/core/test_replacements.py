@@ -35,7 +35,7 @@ def test_a_replacement_that_was_starting_before_the_run_counts_once_it_is_ready(
     assert make_poll(lasting_part(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3
 
 
-def test_new_machine_that_was_ready_before_the_run_began_is_not_counted_as_replaced_by_it() -> None:
+def test_count_of_replaced_machines_excludes_a_new_machine_that_was_ready_before_the_run_began() -> None:
     first = make_poll(RunState(NOON), new("w-4", -60), old("w-2"), old("w-3"))
     assert make_poll(first, new("w-4", -60), new("w-5"), new("w-6")).replaced == 2
 

@@ -9,7 +9,7 @@ from guards.kube.legacy import split_commands
 FAILED = Result(Exit.REFUSED, "two machines are down [G2]", commands=("kubectl one", "kubectl two"))
 
 
-def test_result_text_stored_by_argo_can_be_split_into_status_message_and_pause_commands() -> None:
+def test_status_message_and_pause_commands_can_be_recovered_from_the_text_of_a_run_result() -> None:
     assert split_commands(FAILED.text) == (FAILED.sentence, FAILED.commands)
 
 

@@ -35,7 +35,7 @@ def three(second: int, memory: RunState) -> Poll:
     return advance(memory, seen, parameters())
 
 
-def test_replacement_timings_are_measured_only_from_machines_created_in_this_run() -> None:
+def test_stored_replacement_durations_come_only_from_machines_created_during_the_run() -> None:
     usual = Pace(timedelta(minutes=5), timedelta(seconds=10), 2)
     assert learnt({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 

@@ -21,7 +21,7 @@ def scaled(replicas: int, *machines: Machine) -> Snapshot:
     return snapshot(*machines, at=after(11), pools=(pool(CP), pool(WORKERS, replicas=replicas, generation=2)))
 
 
-def test_scale_up_is_no_budget_violation_if_its_machines_are_seen_before_the_new_replica_count() -> None:
+def test_scale_up_does_not_violate_the_budget_if_the_run_sees_new_machines_before_the_replicas_change() -> None:
     early = replace(snapshot(*ROLLING, *MORE, at=after(10)), whole=False)
     verdict = last([snapshot(*ROLLING), early, scaled(5, *ROLLING, *MORE)], parameters(), WORKERS)
     assert rules(verdict) == {"replicas"}
@@ -55,7 +55,7 @@ def test_adding_or_deleting_a_whole_pool_is_not_a_budget_violation() -> None:
     assert rules(last([goes], parameters(), WORKERS)) == {"identity"}
 
 
-def test_missing_replicas_violate_the_budget_even_if_another_pool_has_an_extra_machine_draining() -> None:
+def test_extra_draining_machine_in_one_pool_does_not_make_up_for_missing_machines_in_another() -> None:
     pools = (pool(CP), pool(WORKERS), pool(WORKERS, name="other", uid="uid-other", replicas=1))
     machines = (old("w-1"), machine("o-1", pool="other"), deleting("o-2", pool="other"))
     looks = [snapshot(*machines, pools=pools, at=after(second)) for second in (0, 15, 30)]
@@ -68,16 +68,16 @@ def test_too_many_machines_down_during_the_last_replacement_are_not_mistaken_for
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 
 
-def test_preflight_reports_unhealthy_if_an_orphaned_machine_is_down_while_a_rollout_finishes() -> None:
+def test_preflight_reports_the_cluster_as_unhealthy_if_a_machine_without_an_owner_is_also_not_ready() -> None:
     rest = (starting("w-4"), machine("w-2"), machine("w-3"))
     assert ask(snapshot(*rest, machine("w-9", pool="", foreign="has no owner"))).decision is Decision.ROLL
     assert ask(snapshot(*rest, starting("w-9", pool="", foreign="has no owner"))).decision is Decision.UNHEALTHY
 
 
-def test_two_starting_machines_in_an_undersized_pool_violate_the_budget() -> None:
+def test_two_new_not_ready_machines_in_a_pool_below_its_replica_count_violate_the_budget() -> None:
     assert rules(last([snapshot(*MORE)], parameters(), WORKERS)) == {"G2"}
 
 
-def test_budget_violation_fails_the_run_without_rereading_the_cluster_if_no_machine_is_surplus() -> None:
+def test_budget_violation_fails_the_run_even_on_cached_data_if_the_pool_has_no_surplus_machine() -> None:
     seen = replace(snapshot(down("w-1"), down("w-2"), old("w-3")), whole=False)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED

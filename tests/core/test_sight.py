@@ -33,7 +33,7 @@ def test_run_that_starts_during_an_outage_waits_for_connectivity() -> None:
     assert last([*dark[:2], seen], parameters(), CP).exit is Exit.REFUSED, "two are really down"
 
 
-def test_two_deletions_violate_the_budget_even_during_an_outage() -> None:
+def test_run_fails_if_two_machines_are_deleting_even_while_the_workload_cluster_is_unreachable() -> None:
     seen = snapshot(deleting("w-1"), deleting("w-2"), old("w-3"), cluster=NO_PROBE)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED
 
@@ -45,7 +45,7 @@ def test_failed_connection_probe_alone_counts_as_an_outage() -> None:
     assert any("connection refused" in f.text for f in verdicts[-1].findings)
 
 
-def test_single_stale_machine_keeps_its_last_state_for_60_seconds() -> None:
+def test_machine_whose_status_goes_stale_is_counted_by_its_last_known_state_for_60_seconds() -> None:
     def poll(second: int) -> Snapshot:
         return snapshot(deleting("w-1"), stale("w-2"), old("w-3"), at=after(second))
 

@@ -37,7 +37,7 @@ def test_stall_alert_timer_starts_only_after_min_ready_seconds_has_passed(minute
 
 
 @pytest.mark.parametrize("stuck", [down("w-2"), deleting("w-2")], ids=["not-ready", "deleting"])
-def test_machine_in_min_ready_seconds_does_not_hide_a_stuck_one(stuck: Machine) -> None:
+def test_stuck_machine_raises_an_alert_even_while_another_is_waiting_for_min_ready_seconds(stuck: Machine) -> None:
     assert pages(at(30, SETTLING, stuck, old("w-3")))
 
 
@@ -62,7 +62,7 @@ def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: i
 @pytest.mark.parametrize(
     ("enforce", "budget", "paged"), [("true", "cluster", False), ("true", "scope", True), ("false", "cluster", True)]
 )
-def test_stalled_control_plane_pages_unless_an_enforced_shared_budget_makes_it_wait_for_a_new_worker(
+def test_control_plane_stall_pages_an_operator_unless_the_gate_is_waiting_for_a_new_worker(
     enforce: str, budget: str, paged: bool
 ) -> None:
     machines = old("cp-1"), old("cp-2"), old("cp-3"), SETTLING, machine("w-2"), machine("w-3")

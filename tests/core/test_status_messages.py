@@ -76,7 +76,7 @@ def test_new_spec_generation_or_change_to_an_out_of_scope_pool_does_not_end_the_
     assert found(snapshot(pools=(pool(CP, generation=2),)), scope="control-plane") == []
 
 
-def test_spec_changed_during_a_run_gets_the_preflight_checks_but_a_paused_pool_is_accepted() -> None:
+def test_preflight_checks_are_repeated_after_a_spec_change_during_a_run_but_accept_a_paused_pool() -> None:
     new, held = pool(CP, generation=2), replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"})
     assert found(snapshot(cluster=held)) == []
     (said,) = found(snapshot(cluster=held, pools=(new, pool(WORKERS))))
@@ -101,7 +101,7 @@ def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() ->
     assert not last_word(leaving).commands
 
 
-def test_machine_progress_rank_increases_with_each_stage_from_creation_to_deletion() -> None:
+def test_machine_lifecycle_stages_are_ranked_in_order_from_creation_to_deletion() -> None:
     way = (
         starting("w-1"),
         starting("w-1", infrastructure_ready=True),

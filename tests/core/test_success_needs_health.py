@@ -118,12 +118,14 @@ def test_preflight_reports_an_unhealthy_pool_even_if_another_pool_is_scaling() -
     assert outcome(snapshot(joined(4), joined(5), joined(6), *workers(3, 2), pools=pools)) == "unhealthy"
 
 
-def test_preflight_supervises_the_last_control_plane_replacement_even_if_workers_are_scaling_down() -> None:
+def test_run_starts_if_the_last_control_plane_machine_is_still_joining_while_workers_scale_down() -> None:
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3"), *workers(4, 0))) == "roll"
 
 
 @pytest.mark.parametrize(("second", "expected"), [(3599, "waits"), (3600, "unhealthy")])
-def test_machines_that_are_never_created_are_awaited_until_the_timeout(second: int, expected: str) -> None:
+def test_preflight_waits_for_missing_machines_until_the_timeout_and_then_reports_the_cluster_unhealthy(
+    second: int, expected: str
+) -> None:
     assert outcome(replace(sized(1, 0, replicas=3), taken_at=after(second))) == expected
 
 
@@ -137,7 +139,7 @@ def test_machines_that_are_never_created_are_awaited_until_the_timeout(second: i
         ((old("cp-3"),), "roll"),
     ],
 )
-def test_run_yields_to_a_newer_run_only_if_the_cluster_is_within_its_unavailability_budget(
+def test_run_ends_as_superseded_by_a_newer_run_only_if_the_cluster_is_within_its_unavailability_budget(
     machines: tuple[Machine, ...], expected: str
 ) -> None:
     assert outcome(snapshot(*machines, pools=(pool(CP, generation=3), pool(WORKERS))), newer="g3") == expected

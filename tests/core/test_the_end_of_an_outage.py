@@ -57,7 +57,7 @@ def test_run_tolerates_machine_statuses_that_stay_stale_for_a_minute_after_an_ap
     assert set(step.exits) == {None}
 
 
-def test_machines_still_stale_a_minute_after_the_outage_count_as_down() -> None:
+def test_machines_count_as_down_if_their_status_is_still_stale_a_minute_after_the_outage_ends() -> None:
     """Two stale workers fail the run; one would be within the budget."""
     sight = [make_poll(s, NAMES[4:]) for s in (300, 330, 361)]
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), *sight)
@@ -69,7 +69,7 @@ def test_machines_still_stale_a_minute_after_the_outage_count_as_down() -> None:
     assert alone.last.exit is None
 
 
-def test_machine_whose_status_was_unknown_before_an_api_outage_counts_against_the_budget_during_it() -> None:
+def test_api_outage_does_not_exempt_a_machine_from_the_budget_if_its_status_was_already_unknown() -> None:
     step = Step(scope=WORKERS).see(
         make_poll(0), *(make_poll(s, ("w-2",)) for s in (10, 40, 71, 100)), make_poll(110, NAMES)
     )
@@ -94,7 +94,7 @@ def test_machine_reported_not_ready_during_an_outage_counts_against_the_budget(d
     assert again.last.exit is Exit.REFUSED, "w-1 was seen to be down, and is in the dark again"
 
 
-def test_new_machine_that_reuses_a_name_counts_against_the_budget_during_an_outage() -> None:
+def test_machine_recreated_under_the_same_name_during_an_api_outage_counts_against_the_budget() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES, w_2=NEW))
     assert step.last.exit is None, "one is within the budget"
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES), make_poll(60, NAMES, w_2=NEW, w_3=NEWER))
@@ -106,7 +106,7 @@ def test_machine_down_before_the_outage_still_counts_as_down_during_it() -> None
     assert step.exits == [None, None, Exit.REFUSED]
 
 
-def test_two_deletions_violate_the_budget_during_an_outage() -> None:
+def test_two_machines_being_deleted_at_once_violate_the_budget_even_during_a_workload_api_outage() -> None:
     gone = {"deleting_since": after(20)}
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES, w_2=gone, w_3=gone))
     assert step.last.exit is Exit.REFUSED
@@ -115,7 +115,7 @@ def test_two_deletions_violate_the_budget_during_an_outage() -> None:
 # the ten-minute outage timeout
 
 
-def test_two_outages_less_than_a_minute_apart_count_as_one_for_the_ten_minute_timeout() -> None:
+def test_run_times_out_after_ten_minutes_of_api_outage_even_if_the_api_recovered_for_under_a_minute() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -129,7 +129,7 @@ def test_two_outages_less_than_a_minute_apart_count_as_one_for_the_ten_minute_ti
     assert step.see(make_poll(630, NAMES)).last.exit is Exit.TIMED_OUT
 
 
-def test_ten_minute_outage_timeout_starts_anew_if_the_cluster_was_reachable_for_a_minute_in_between() -> None:
+def test_one_minute_of_connectivity_between_two_outages_resets_the_ten_minute_outage_timeout() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -156,7 +156,7 @@ def test_outage_timeout_keeps_counting_across_pod_restarts() -> None:
 
 
 @pytest.mark.parametrize("back", [[631], [600, 635], [580, 600, 631]], ids=str)
-def test_outage_does_not_time_out_at_a_poll_with_full_connectivity(back: list[int]) -> None:
+def test_step_does_not_time_out_for_a_long_outage_if_the_current_poll_shows_that_it_is_over(back: list[int]) -> None:
     """The management API may be down too, so the next poll during an outage can come minutes later."""
     step = Step().see(make_poll(0), make_poll(30, NAMES), make_poll(300, NAMES), *(make_poll(s) for s in back))
     assert set(step.exits) == {None}, step.last.sentence
@@ -185,7 +185,7 @@ def test_pod_restarted_just_before_an_outage_remembers_healthy_machines() -> Non
     assert set(step.exits) == {None}
 
 
-def test_pod_restart_during_an_outage_fails_the_run_if_its_state_was_too_large_to_save() -> None:
+def test_run_fails_if_its_pod_restarts_during_an_outage_and_the_run_state_was_too_large_to_save() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
@@ -205,19 +205,21 @@ def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
 
 
 @pytest.mark.parametrize("start", [0, 1000])
-def test_machine_whose_status_lags_behind_its_spec_at_the_first_poll_counts_as_ready_for_one_minute(start: int) -> None:
+def test_ready_machine_whose_status_is_already_stale_at_the_first_poll_counts_as_ready_for_one_minute(
+    start: int,
+) -> None:
     seconds = (start, start + 30, start + 60, start + 61)
     step = Step().see(*(behind(s) for s in seconds))  # type: ignore[misc]
     assert step.exits == [None, None, None, Exit.REFUSED]
 
 
-def test_machine_counts_as_ready_for_a_minute_after_its_status_starts_to_lag_behind_its_spec() -> None:
+def test_ready_machine_still_counts_as_ready_for_one_minute_after_its_status_becomes_stale() -> None:
     step = Step().see(make_poll(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
     assert set(step.exits) == {None}
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
 
 
-def test_outage_timeout_counts_from_the_first_poll_that_sees_the_outage_even_if_polls_are_rare() -> None:
+def test_outage_timeout_starts_at_the_first_poll_that_sees_the_outage() -> None:
     step = Step(parameters=parameters(pollInterval="5m"))
     step.see(make_poll(0), make_poll(300, NAMES), make_poll(600, NAMES), make_poll(899, NAMES))
     assert step.see(make_poll(900, NAMES)).exits == [None, None, None, None, Exit.TIMED_OUT]
@@ -264,7 +266,9 @@ def test_step_does_not_complete_while_the_status_of_one_of_its_machines_is_out_o
 
 
 @pytest.mark.parametrize("changes", [{"stale": True}, {"ready": Ready.UNKNOWN, "stale": True, "connection_down": True}])
-def test_preflight_never_reports_converged_while_a_machine_is_stale(changes: dict[str, object]) -> None:
+def test_preflight_never_reports_the_cluster_as_up_to_date_while_a_machines_status_is_stale(
+    changes: dict[str, object],
+) -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2", **changes), machine("cp-3"))
     make_poll = advance(RunState(started_at=after(0)), seen, parameters())
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED

@@ -71,7 +71,7 @@ def test_only_an_unacknowledged_failure_of_another_run_blocks_a_run() -> None:
     assert refused(BREACH, workflowUid="uid-2") != ""
 
 
-def test_failed_run_stops_blocking_a_new_run_once_a_pool_that_the_new_run_covers_has_changed() -> None:
+def test_earlier_failure_no_longer_blocks_a_run_once_one_of_that_runs_pools_has_a_new_spec() -> None:
     newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
@@ -100,14 +100,14 @@ def too_soon(seen: Snapshot, waited: float) -> bool:
     return refused_too_soon(poll, LeaseState()) == "some machines are not reported yet"
 
 
-def test_preflight_waits_up_to_a_minute_for_a_machines_outdated_status_to_be_refreshed() -> None:
+def test_preflight_waits_up_to_a_minute_if_a_machines_reported_status_is_stale() -> None:
     one = snapshot(stale("w-1"), machine("w-2"), machine("w-3"))
     assert too_soon(one, 59)
     assert not too_soon(one, 60)
     assert not too_soon(snapshot(), 0), "all are reported"
 
 
-def test_preflight_keeps_waiting_for_machine_statuses_during_an_outage_unless_the_cluster_is_paused() -> None:
+def test_preflight_waits_for_a_workload_api_outage_to_end_unless_the_cluster_is_paused() -> None:
     away = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     assert too_soon(away, 3_600)
     assert not too_soon(replace(away, cluster=replace(CLUSTER, paused=True)), 0)
@@ -126,7 +126,7 @@ def test_preflight_waits_instead_of_refusing_while_machines_from_a_scale_up_are_
     assert (awaited or "").startswith("more machines") is waits
 
 
-def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
+def test_failed_run_does_not_block_the_next_run_once_its_pools_are_up_to_date() -> None:
     """The workers timed out in an earlier run and have since been repaired; the new commit changes only the control
     plane.
     """
@@ -137,7 +137,7 @@ def test_failed_run_does_not_block_once_its_pools_are_up_to_date() -> None:
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
-def test_after_an_interruption_or_api_error_the_next_run_is_refused_only_if_a_machine_was_remediated(
+def test_run_ended_by_an_interruption_or_api_error_blocks_the_next_run_only_if_it_remediated_a_machine(
     code: Exit,
 ) -> None:
     assert refused(replace(BREACH, exit=code)) == ""
@@ -156,11 +156,11 @@ def test_run_on_other_pools_does_not_clear_an_earlier_runs_budget_violation() ->
     assert unseen(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
 
 
-def test_stored_failure_of_an_earlier_run_drops_the_failure_that_came_before_it() -> None:
+def test_only_the_latest_of_two_unresolved_run_failures_is_kept() -> None:
     assert unseen(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
-def test_run_metrics_count_only_its_own_unrefused_remediation_actions() -> None:
+def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_other_runs() -> None:
     ledger = LeaseState(
         (ACT, replace(ACT, state=State.REFUSED)), progress_run="uid-1", progress=RunState(NOON, replaced=2, most_down=1)
     )

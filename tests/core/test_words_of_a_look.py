@@ -37,7 +37,7 @@ def healthy(*seconds: float, **changes: object) -> list[Snapshot]:
     return [replace(snapshot(at=after(second), notes=(NOTE,)), **changes) for second in seconds]  # type: ignore[arg-type]
 
 
-def test_successful_poll_has_a_success_message_and_still_reports_findings_and_machine_counts() -> None:
+def test_verdict_for_a_finished_rollout_has_a_success_message_findings_and_machine_counts() -> None:
     sentence = "control-plane: all 3 machines are up to date, available and stable"
     assert last(healthy(0, 15, 30), parameters(), CP) == Verdict(Exit.DONE, sentence, NOTED, counts=COUNTS)
 
@@ -94,7 +94,7 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_next_poll_is_due_when_handover_grace_expires_but_at_least_one_second_later(
+def test_next_poll_is_due_when_the_grace_period_for_overlapping_control_plane_replacements_expires(
     second: float, within: float
 ) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))

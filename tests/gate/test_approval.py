@@ -120,7 +120,7 @@ def test_succeeded_argo_suspend_node_copied_from_another_run_does_not_count_as_a
     assert_suspended(second.execute(), 1)
 
 
-def test_approval_is_requested_only_once_if_the_pod_is_killed_before_or_after_it() -> None:
+def test_approval_is_not_requested_again_if_the_pod_is_killed_before_or_after_the_user_approves() -> None:
     cluster, kills = Cluster("w"), ["suspended_until"]
 
     def kill(body, send):
@@ -172,7 +172,9 @@ def test_run_sends_exactly_one_notification_that_asks_for_approval() -> None:
     assert not any(message.urgent for message in sent)
 
 
-def test_pod_waits_for_approval_itself_if_the_template_cannot_suspend(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_waits_for_approval_in_its_pod_if_the_workflow_template_has_no_suspend_steps(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("guards.kube.argo.suspensions.can_suspend", lambda _: False)
     cluster = Cluster("w")
     run = cluster.run(3600, canary=FIRST)

@@ -33,7 +33,7 @@ def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_repli
     ]
 
 
-def test_a_used_permit_is_not_valid_again_after_a_revert():
+def test_used_permit_does_not_become_valid_again_when_its_commit_is_reverted_and_reapplied():
     cluster = Cluster("w")
     cluster.on_removal("w-1", cluster.change, "w", config="w-1")
     cluster.run(0.1, scope="workers")
@@ -75,7 +75,7 @@ def test_the_control_plane_gets_one_permit_whatever_the_budget():
 
 
 @pytest.mark.thorough
-def test_max_unavailable_of_two_is_refused_instead_of_stalling():
+def test_run_is_refused_if_a_machine_deployment_sets_max_unavailable_to_two():
     """The controller would remove two machines in one write, which no permit may cover."""
     cluster = Cluster(workers={"w": 4})
     cluster.change("w", config="2", max_unavailable=2)
@@ -144,7 +144,7 @@ def test_ready_machine_annotated_as_leaving_etcd_blocks_further_permits_until_it
 
 
 @pytest.mark.thorough
-def test_a_revert_does_not_make_a_machine_that_left_etcd_available():
+def test_machine_that_has_left_etcd_still_counts_as_unavailable_after_the_commit_is_reverted():
     cluster = Cluster("cp", "w")
     cluster.machine("cp-1").delete_fails = True
     cluster.on_removal("cp-1", cluster.change, "cp", config="1")
@@ -154,7 +154,7 @@ def test_a_revert_does_not_make_a_machine_that_left_etcd_available():
 
 
 @pytest.mark.thorough
-def test_the_rollout_continues_once_a_failed_delete_succeeds():
+def test_rollout_completes_if_the_provider_fails_to_delete_a_machine_at_first_and_later_succeeds():
     cluster = Cluster("cp")
     cluster.machine("cp-1").delete_fails = True
     cluster.after(120, setattr, cluster.machine("cp-1"), "delete_fails", False)

@@ -108,7 +108,7 @@ def test_stable_for_timer_restarts_after_each_replacement_even_if_the_check_neve
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("interruption", ["failure", "hanging evaluation", "lost pod"])
-def test_check_failure_hung_evaluation_or_pod_restart_restarts_the_stable_for_timer(interruption: str) -> None:
+def test_stable_for_timer_restarts_if_the_check_fails_or_hangs_or_the_pod_is_lost(interruption: str) -> None:
     cluster = Checked("w", workers={"w": 1})
     if interruption == "failure":
         cluster.healthy = lambda: not 94 < cluster.seconds < 100
@@ -141,7 +141,7 @@ def test_broken_machine_is_not_removed_while_a_health_check_fails() -> None:
 
 
 @pytest.mark.thorough
-def test_health_check_of_one_pool_also_delays_the_first_machine_of_the_next_pool() -> None:
+def test_health_check_of_one_pool_also_delays_the_start_of_the_next_pools_rollout() -> None:
     cluster = Checked("a", "b", "c", workers={"a": 1, "b": 2, "c": 2}, check=replace(CHECK, pool="workers/b"))
     cluster.rebuilds("b")
     cluster.checked().succeeded()
@@ -150,7 +150,7 @@ def test_health_check_of_one_pool_also_delays_the_first_machine_of_the_next_pool
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "removed"), [("workers/b", ["a-1", "a-2"]), ("workers/typo", [])])
-def test_failing_check_of_one_pool_does_not_block_earlier_pools_unless_that_pool_does_not_exist(
+def test_failing_pool_check_does_not_block_earlier_pools_but_blocks_all_if_it_names_an_unknown_pool(
     pool: str, removed: list[str]
 ) -> None:
     cluster = Checked("a", "b", workers={"a": 2, "b": 1}, check=replace(CHECK, pool=pool))

@@ -11,7 +11,7 @@ def pages(cluster: Cluster) -> list[str]:
     return [event.body["note"] for event in cluster.all("Event") if event.body["reason"] == "RolloutWaits"]
 
 
-def test_waiting_for_the_previous_deployments_min_ready_seconds_sends_no_alert() -> None:
+def test_no_alert_is_sent_while_a_pool_waits_for_min_ready_seconds_of_the_previous_pool() -> None:
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.change("a", min_ready=600)
     cluster.run(scope="workers", stuckAfter="3m").succeeded()
@@ -25,7 +25,7 @@ def test_controller_back_off_sends_no_alert() -> None:
     assert pages(cluster) == []
 
 
-def test_the_control_plane_waits_for_a_new_worker_under_a_shared_budget() -> None:
+def test_control_plane_rollout_waits_for_a_new_worker_if_the_unavailability_budget_is_cluster_wide() -> None:
     cluster = Cluster("cp", workers={"w": 1})
     cluster.change("w", min_ready=600)
     cluster.scale("w", 2)

@@ -102,7 +102,7 @@ def test_in_place_update_uses_up_its_permit_and_is_not_reported_as_unpermitted(f
     assert "unpermitted" not in reported(poll)
 
 
-def test_in_place_update_or_delete_of_a_machine_without_a_valid_permit_is_reported() -> None:
+def test_run_reports_a_machine_that_is_updated_in_place_or_deleted_without_a_valid_permit() -> None:
     assert "unpermitted" in reported(make_poll(updating("cp-1"), old("cp-2"), old("cp-3")))
     deleted = updated("cp-1", -300, deleting_since=NOON)
     assert "unpermitted" in reported(make_poll(deleted, old("cp-2"), old("cp-3"), gate=Gate((SPENT,))))
@@ -111,7 +111,7 @@ def test_in_place_update_or_delete_of_a_machine_without_a_valid_permit_is_report
 @pytest.mark.parametrize(
     "gate", [Gate((SPENT,)), Gate(overrides=(Override("Machine", "cp-1", "alice", "test", after(-600)),))]
 )
-def test_a_second_commit_gets_a_new_permit_for_the_same_machine(gate: Gate) -> None:
+def test_machine_updated_in_place_gets_a_new_permit_when_a_later_commit_makes_it_outdated_again(gate: Gate) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=gate)
     assert [(each.name, each.granted_at) for each in granted(poll, wanted(poll, CP))] == [("cp-1", NOON)]
 
@@ -130,7 +130,7 @@ def test_worker_without_a_node_gets_a_permit_only_if_it_would_be_deleted_not_upd
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_machine_that_was_already_updated_gets_another_permit_only_while_the_run_holds_the_lease(
+def test_permit_to_update_a_machine_in_place_again_is_written_only_if_the_run_still_holds_the_lease(
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))

@@ -67,7 +67,7 @@ def test_frozen_admission_cache_stops_permits_until_it_recovers():
 
 
 @pytest.mark.thorough
-def test_a_deleted_permit_object_holds_the_rollout_until_it_is_recreated():
+def test_rollout_waits_until_a_deleted_rolloutpermit_is_recreated():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", permits.delete, cluster)
     cluster.at(150, lambda: permits.install(cluster))
@@ -101,7 +101,7 @@ def test_budget_violation_with_a_bypassed_gate_fails_with_the_pause_command(bypa
 
 
 @pytest.mark.thorough
-def test_budget_violation_with_an_active_gate_fails_without_the_pause_command():
+def test_budget_violation_fails_the_run_but_suggests_no_pause_command_if_the_gate_is_active():
     cluster = Cluster("a", workers={"a": 2, "b": 2})
     cluster.plan("a-3", ready=200)
     cluster.after(60, faults.not_ready, cluster, "b-1")
@@ -119,7 +119,7 @@ def test_two_manual_deletes_violate_the_budget():
 
 
 @pytest.mark.thorough
-def test_pool_override_is_logged_with_its_author_and_not_reported_as_unpermitted():
+def test_run_logs_who_opened_the_gate_for_a_pool_and_does_not_report_its_removals_as_unpermitted():
     cluster = Cluster("w")
     permits.override(cluster, "MachineDeployment/w")
     run = cluster.run()
@@ -130,7 +130,7 @@ def test_pool_override_is_logged_with_its_author_and_not_reported_as_unpermitted
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("target", ["machine", "pool"])
-def test_manual_gate_override_counts_against_the_budget_before_it_is_used(target):
+def test_run_grants_no_permit_while_an_unused_manual_override_could_use_up_the_budget(target):
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.back_off()
     if target == "pool":
@@ -151,7 +151,7 @@ def test_rollout_survives_an_outage_of_the_management_cluster_api():
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
 
-def test_budget_violation_with_an_active_gate_suggests_the_explain_command():
+def test_budget_violation_in_enforce_mode_suggests_the_explain_command_instead_of_pausing():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", faults.not_ready, cluster, "cp-3")
     run = cluster.run()

@@ -33,7 +33,7 @@ def test_rollout_permit_status_message_names_the_machine_that_the_gate_is_holdin
 
 
 @pytest.mark.thorough
-def test_a_control_plane_run_leaves_the_workers_held():
+def test_run_with_scope_control_plane_grants_no_permit_for_workers():
     cluster = Cluster("cp", "w")
     assert cluster.run(scope="control-plane").exit == 0
     assert [grant.entry["name"] for grant in cluster.grants] == CP
@@ -57,7 +57,7 @@ def test_no_worker_is_removed_if_version_skew_would_block_its_replacement(versio
 
 
 @pytest.mark.thorough
-def test_next_run_needs_no_acknowledge_flag_after_a_version_skew_refusal_is_fixed():
+def test_run_refused_for_version_skew_does_not_block_the_next_run_once_the_skew_is_fixed():
     cluster = Cluster("cp")
     cluster.change("w", version="v1.36.0")
     cluster.run().refused("version-skew")
@@ -68,7 +68,7 @@ def test_next_run_needs_no_acknowledge_flag_after_a_version_skew_refusal_is_fixe
 @pytest.mark.thorough
 @pytest.mark.parametrize("killed", [False, True])
 @pytest.mark.parametrize("during", ["cp-1", "w-1"])
-def test_a_worker_template_changed_mid_run_needs_a_new_run(during, killed):
+def test_run_fails_if_a_worker_template_changes_mid_run_and_a_new_run_finishes_the_rollout(during, killed):
     cluster = Cluster("cp", "w")
 
     def commit():
@@ -83,7 +83,7 @@ def test_a_worker_template_changed_mid_run_needs_a_new_run(during, killed):
 
 
 @pytest.mark.thorough
-def test_workers_step_fails_if_the_workers_spec_changes_after_the_control_plane_step_has_ended():
+def test_run_fails_if_a_worker_change_is_committed_between_the_control_plane_step_and_the_workers_step():
     cluster = Cluster("cp")
     run = Run(cluster)
     assert run.step("control-plane").exit == 0

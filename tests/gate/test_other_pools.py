@@ -28,7 +28,7 @@ def test_worker_pool_with_nothing_to_replace_may_use_max_surge_and_scale_during_
     assert cluster.removed == CP
 
 
-def test_run_times_out_if_each_replacement_fails_to_boot_and_is_replaced_again() -> None:
+def test_run_times_out_if_new_machines_keep_failing_to_boot_and_being_recreated() -> None:
     cluster = Cluster("w")
     for number in range(4, 40):
         cluster.plan(f"w-{number}", boot=NEVER)

@@ -97,7 +97,7 @@ def disturb(cluster: Cluster, random: Random) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_disturbed_rollout_gets_no_unsafe_permit_and_the_next_run_finishes_it(seed):
+def test_rollout_with_random_faults_and_commits_gets_no_unsafe_permit_and_a_later_run_finishes_it(seed):
     random = Random(f"disturbed {seed}")
     cluster, parameters = random_rollout(random)
     for _ in range(random.randint(1, 5)):

@@ -30,7 +30,7 @@ def test_run_with_an_exhausted_budget_proceeds_by_replacing_the_down_machine_fir
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_run_is_refused_with_too_many_machines_down_and_succeeds_after_the_suggested_overrides(down):
+def test_run_is_refused_with_too_many_machines_down_until_the_gate_is_opened_for_the_ones_it_names(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
@@ -55,7 +55,7 @@ def test_workers_only_run_replaces_a_broken_worker_then_fails_because_the_contro
     assert cluster.removed == ["w-3"]
 
 
-def test_one_permit_covers_both_a_pending_scale_down_and_the_rollouts_first_removal():
+def test_first_permit_of_a_rollout_also_allows_a_pending_scale_down_of_the_pool():
     cluster = Cluster("w", workers={"w": 5})
     cluster.scale("w", 3)
     cluster.run().succeeded()
@@ -63,7 +63,7 @@ def test_one_permit_covers_both_a_pending_scale_down_and_the_rollouts_first_remo
 
 
 @pytest.mark.thorough
-def test_control_plane_scale_down_is_permitted_by_a_run():
+def test_run_grants_the_permits_to_scale_the_control_plane_down_from_five_to_three():
     cluster = Cluster(control_planes=5)
     cluster.scale("cp", 3)
     cluster.advance(60)
@@ -121,7 +121,7 @@ def test_deadlock_of_missing_worker_and_control_plane_upgrade_is_reported_with_a
 
 
 @pytest.mark.thorough
-def test_a_powered_off_worker_needs_the_delete_machine_annotation():
+def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_annotation():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-3")
     cluster.advance(720)
@@ -152,7 +152,7 @@ def test_no_permit_is_granted_if_a_worker_is_broken_but_a_healthy_one_is_annotat
 
 
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
-def test_machine_deployments_deletion_order_decides_which_worker_is_logged_as_next(api):
+def test_worker_that_is_logged_as_next_follows_the_deletion_order_of_its_machine_deployment(api):
     cluster = Cluster("w", api=api)
     cluster.change("w", deletion_order="Newest")
     assert "w-3" in cluster.run(10, scope="workers").logged("next").splitlines()[0]
@@ -197,7 +197,7 @@ def test_revert_or_roll_forward_recovers_from_a_broken_worker_change(fix, stage)
 
 
 @pytest.mark.thorough
-def test_a_revert_during_the_run_removes_the_broken_worker():
+def test_run_succeeds_if_a_commit_that_broke_a_new_worker_is_reverted_during_the_run():
     cluster = Cluster("w")
     cluster.plan("w-4", ready=NEVER)
     cluster.after(120, cluster.change, "w", config="w-1")
@@ -212,7 +212,7 @@ def test_revert_recovers_from_a_broken_control_plane_change():
 
 
 @pytest.mark.thorough
-def test_control_plane_roll_forward_asks_for_the_delete_machine_annotation():
+def test_run_asks_to_annotate_a_broken_control_plane_machine_for_deletion_after_a_fix_is_committed():
     cluster = corrected("cp", "roll-forward", ready=NEVER)
     cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
     run = cluster.run()
@@ -223,7 +223,7 @@ def test_control_plane_roll_forward_asks_for_the_delete_machine_annotation():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fix", ["revert", "roll-forward"])
-def test_a_replacement_that_never_joined_needs_a_manual_delete(fix):
+def test_new_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_after_a_fixing_commit(fix):
     cluster = corrected("cp", fix, boot=NEVER)
     run = cluster.run()
     assert run.exit == 4
@@ -246,7 +246,7 @@ def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(poo
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
-def test_old_machine_set_whose_last_replica_has_no_machine_is_permitted_to_scale_to_zero():
+def test_run_permits_an_old_machine_set_to_scale_to_zero_if_it_cannot_create_its_last_machine():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
@@ -260,7 +260,7 @@ def test_old_machine_set_whose_last_replica_has_no_machine_is_permitted_to_scale
 
 
 @pytest.mark.thorough
-def test_broken_replacement_is_removed_before_a_healthy_one_after_a_new_commit():
+def test_after_a_new_commit_the_new_machine_that_never_became_ready_is_removed_before_healthy_ones():
     cluster = Cluster("w")
     cluster.plan("w-5", ready=NEVER)
     assert cluster.run().exit == 4
@@ -279,7 +279,7 @@ def test_commit_that_fixes_a_broken_change_may_also_scale_the_pool(replicas):
 
 
 @pytest.mark.thorough
-def test_a_broken_worker_in_a_later_deployment_goes_first():
+def test_broken_worker_is_replaced_first_even_if_its_pool_is_later_in_the_rollout_order():
     cluster = Cluster("a", "b", workers={"a": 2, "b": 2})
     faults.not_ready(cluster, "b-2")
     cluster.run().succeeded()

@@ -20,7 +20,7 @@ def cluster():
     return cluster
 
 
-def test_run_does_not_time_out_during_controller_back_off_and_logs_the_command_that_ends_it(cluster):
+def test_run_waits_out_controller_back_off_and_logs_a_command_that_makes_the_controller_retry(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
@@ -107,7 +107,7 @@ def test_budget_is_kept_if_a_stale_admission_cache_lets_a_controller_use_a_revok
 
 
 @pytest.mark.thorough
-def test_step_revokes_its_permit_on_timeout_without_the_exit_handler(cluster):
+def test_step_that_times_out_revokes_its_permit_itself_before_the_exit_handler_runs(cluster):
     cluster.pool("a").retry_at = NEVER
     assert Run(cluster, scope="workers").step("workers").exit == 4
     assert (len(cluster.grants), cluster.unrevoked) == (1, [])
@@ -139,7 +139,7 @@ def test_exit_handler_revokes_the_permit_of_a_killed_step(cluster, failures):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("order", ["a,b", "b,a"])
-def test_the_next_run_takes_over_from_a_deleted_workflow(cluster, order):
+def test_next_run_takes_over_the_rollout_safely_after_the_running_workflow_is_deleted(cluster, order):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
     died = cluster.seconds
     run = cluster.run(scope="workers", workerOrder=order, acknowledge="true")
@@ -174,7 +174,7 @@ def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(clus
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_hold_annotation_stops_after_the_current_machine_and_next_run_needs_no_acknowledgement(pool):
+def test_hold_annotation_stops_the_rollout_after_the_current_machine_and_removing_it_allows_a_new_run(pool):
     cluster = Cluster(pool)
     cluster.on_removal(f"{pool}-1", cluster.hold)
     cluster.run().refused("hold")
@@ -215,7 +215,7 @@ def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
 
 
 @pytest.mark.thorough
-def test_permit_for_a_broken_worker_removes_nothing_once_a_healthy_one_is_annotated_to_go_first():
+def test_permit_for_a_broken_worker_is_not_used_on_a_healthy_one_with_the_delete_machine_annotation():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.back_off()

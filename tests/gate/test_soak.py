@@ -35,7 +35,7 @@ def test_deadline_still_limits_the_time_outside_soaks() -> None:
     assert not cluster.converged
 
 
-def test_a_replacement_that_is_stuck_after_a_soak_times_out() -> None:
+def test_run_still_times_out_if_a_machine_created_after_a_soak_period_never_becomes_ready() -> None:
     cluster = Cluster("w", workers={"w": 2})
     cluster.plan("w-4", ready=float("inf"))
     assert cluster.run(canary=CANARY, scope="workers").exit == 4
@@ -51,7 +51,7 @@ def test_a_new_run_neither_skips_nor_restarts_a_soak(changed: tuple[str, ...]) -
     assert SOAK < gaps(cluster)[0] < 600 + SOAK
 
 
-def test_a_pool_has_its_own_soak_time() -> None:
+def test_soak_time_configured_for_one_pool_applies_only_to_that_pool() -> None:
     cluster = Cluster("a", "b", workers={"a": 2, "b": 2})
     cluster.run(canary=json.dumps({"workers/b": {"soak": f"{SOAK}s"}}), scope="workers").succeeded()
     assert [gap > SOAK for gap in gaps(cluster)] == [False, False, True]

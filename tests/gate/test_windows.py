@@ -58,7 +58,7 @@ def test_unused_permit_is_revoked_once_the_replacement_could_no_longer_finish_in
     assert all(2 * HOUR <= at < 3 * HOUR for at in down)
 
 
-def test_next_run_uses_the_slowest_earlier_replacement_to_check_that_a_window_fits() -> None:
+def test_run_is_refused_if_the_window_is_shorter_than_the_slowest_replacement_of_an_earlier_run() -> None:
     cluster = metal("w", workers={"w": 2})
     cluster.plan("w-3", ready=15 * MINUTE)
     cluster.run(scope="workers", workersTimeout="30m").succeeded()

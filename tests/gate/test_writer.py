@@ -58,7 +58,7 @@ def test_pod_that_lost_its_lease_or_workflow_grants_no_permit(fence):
     assert len(cluster.grants) == 1
 
 
-def test_refused_second_run_and_its_exit_handler_do_not_change_the_lease_holders_permit():
+def test_second_run_is_refused_and_leaves_the_first_runs_permit_unchanged():
     cluster = Cluster("w")
     cluster.back_off()
     cluster.run(10, scope="workers")
@@ -131,7 +131,7 @@ def test_granting_a_permit_does_not_overwrite_an_override_that_was_added_at_the_
     [Cluster.hold, lambda c: c.commit("cp"), lambda c: faults.not_ready(c, "w-4")],
     ids=["hold", "commit", "failure"],
 )
-def test_relist_before_a_grant_finds_changes_that_no_watch_reported(change):
+def test_run_relists_objects_before_granting_a_permit_and_sees_changes_that_watches_missed(change):
     cluster = Cluster("w")
 
     def unseen():

@@ -74,7 +74,9 @@ def test_overrides_for_one_machine_and_one_pool_survive_self_heal(site: Installa
     ]
 
 
-def test_gate_disabled_label_survives_self_heal_and_works_without_permit_object_or_crd(site: Installation) -> None:
+def test_label_disables_the_gate_despite_argo_cd_self_heal_even_if_the_permit_crd_is_missing(
+    site: Installation,
+) -> None:
     lab, repository = site.lab, site.repository
     site.hold_workers()
     repository.shell("sed -i /gate-permits.yaml/d overlay/management/capi-rollout/kustomization.yaml")

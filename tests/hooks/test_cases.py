@@ -43,7 +43,7 @@ def test_removing_a_new_machine_that_never_became_ready_runs_no_hooks(pool, stag
 
 @both_pools
 @pytest.mark.parametrize("first", ["failed", "succeeded"])
-def test_hooks_run_for_the_removal_of_a_replacement_machine_that_had_been_ready(pool, first):
+def test_hooks_also_run_when_removing_a_new_machine_that_became_ready_and_then_broke(pool, first):
     lab, old, new = Hooked(pool), f"{pool}-1", f"{pool}-4"
     if first == "failed":
         lab.fail(AFTER)
@@ -79,7 +79,7 @@ def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_bef
     assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
 
 
-def test_successor_that_became_ready_and_was_deleted_between_runs_gets_the_after_machine_hook():
+def test_after_machine_hook_also_runs_for_a_new_machine_that_became_ready_and_was_deleted_between_runs():
     lab = Hooked("w", workers={"w": 2})
     lab.plan("w-3", ready=100)
     lab.run(until=lambda: lab.machine("w-3") and lab.machine("w-3").node and lab.seconds > 80)
@@ -102,7 +102,7 @@ def test_next_run_executes_after_machine_hook_for_a_manually_deleted_machine():
 
 
 @pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
-def test_scale_down_runs_after_machine_hook_always_but_before_machine_hook_only_with_a_permit(pool, replicas):
+def test_scale_down_runs_the_after_hook_for_all_machines_and_the_before_hook_only_for_permitted_ones(pool, replicas):
     lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
     lab.run().succeeded()
     lab.scale(pool, replicas)

@@ -61,7 +61,7 @@ def test_machine_hooks_limit_replacements_to_one_at_a_time_but_rollout_hooks_do_
 @pytest.mark.parametrize(
     ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
 )
-def test_run_stops_waiting_for_hooks_once_the_machines_replacement_starts_or_is_abandoned(changes, expected):
+def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_or_is_abandoned(changes, expected):
     assert is_in_hooks(make_poll(memory=in_round("w-1", **changes))) is expected
 
 
@@ -78,17 +78,17 @@ def test_run_stops_waiting_for_hooks_once_the_machines_replacement_starts_or_is_
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
     ],
 )
-def test_before_machine_hook_is_done_only_if_it_succeeded_for_this_attempt_to_replace_this_machine(memory, phases):
+def test_before_machine_hook_must_run_again_unless_it_succeeded_for_the_same_machine_and_attempt(memory, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
     assert lacking(make_poll(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
 
 
-def test_single_wait_message_names_all_outstanding_hooks():
+def test_all_unfinished_hooks_are_named_in_one_waiting_message():
     reason = "waiting for the hooks beforeRollout (a, b) and beforeMachine (c)"
     assert [*wait_for({START: ("a", "b"), BEFORE: ("c",)}), *wait_for({})] == [Wait("hook", reason, key=ROUTINE)]
 
 
-def test_replacement_waits_for_the_after_machine_hook_only_while_it_is_pending():
+def test_machine_replacement_waits_for_its_after_machine_hook_until_that_hook_is_done():
     poll = make_poll(**hooks())
     assert [each.reason for each in after_hooks(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
     assert list(after_hooks(poll, replace(PENDING, pending=()))) == []
@@ -130,7 +130,7 @@ def test_record_of_a_removed_machine_stores_the_results_of_its_successful_before
     )
 
 
-def test_removing_the_hooks_drops_their_values_from_the_replacement_record():
+def test_stored_hook_inputs_are_dropped_from_the_replacement_record_if_its_pool_no_longer_has_hooks():
     record = replace(PENDING, permitted=GONE)
     assert with_pending_hooks(make_poll(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
 
@@ -145,15 +145,13 @@ def test_removing_the_hooks_drops_their_values_from_the_replacement_record():
     ],
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
-def test_replacement_record_stores_the_inputs_for_later_hooks_while_its_machine_has_a_permit(
-    record, stored, result, expected
-):
+def test_inputs_for_a_machines_after_hooks_are_saved_while_it_has_a_permit(record, stored, result, expected):
     memory = in_round("cp-1", ran(BEFORE, prepare=result))
     poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_inputs_saved_for_later_hooks_are_dropped_if_the_machine_has_no_permit_or_its_pool_is_gone():
+def test_saved_inputs_for_after_hooks_are_dropped_if_the_machine_loses_its_permit_or_pool():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -179,16 +177,14 @@ def test_after_machine_hooks_are_queued_exactly_once_for_a_removed_machine(store
 
 
 @pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
-def test_after_machine_hooks_are_queued_for_a_new_machine_that_vanished_unless_it_had_a_permit(permitted, added):
+def test_new_machine_that_disappears_between_polls_without_a_permit_gets_its_own_after_machine_hooks(permitted, added):
     stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
     record = opened("cp-0", departed="cp-9", departed_at=ago(5))
     assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
 
 
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
-def test_replacement_whose_old_and_new_machine_are_the_same_runs_after_hooks_only_if_updated_in_place(
-    in_place, expected
-):
+def test_machine_recorded_as_its_own_replacement_gets_after_machine_hooks_only_if_updated_in_place(in_place, expected):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
     assert with_pending_hooks(control_plane(), record).pending == expected
 
@@ -203,7 +199,7 @@ def test_replacement_whose_old_and_new_machine_are_the_same_runs_after_hooks_onl
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_new_machine_counts_as_available_only_from_when_its_last_after_machine_hook_succeeded(
+def test_new_machines_available_time_is_reset_when_the_last_of_its_after_machine_hooks_succeeds(
     pending, failure, since, left, expected
 ):
     record = replace(PENDING, pending=pending, available_at=since)

@@ -63,7 +63,7 @@ def test_run_with_hooks_is_refused_if_its_workflow_lacks_the_steps_that_would_ca
     assert (run.exit, lab.grants, lab.calls) == (3, [], [])
 
 
-def test_run_without_hooks_succeeds_even_if_the_workflow_has_no_per_machine_steps():
+def test_run_without_hooks_succeeds_even_if_the_workflow_cannot_add_argo_steps_for_each_machine():
     lab = Hooked("w", hooks={})
     lab.has_rounds = False
     lab.run().succeeded()

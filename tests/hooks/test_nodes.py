@@ -65,7 +65,7 @@ def test_only_the_compressed_nodes_field_decides_whether_a_workflow_is_at_its_si
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_latest_replacement_number_is_the_highest_one_that_a_succeeded_pod_has_output():
+def test_number_of_the_latest_machine_replacement_is_read_only_from_pods_that_succeeded():
     phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
@@ -75,7 +75,7 @@ def test_pool_is_not_listed_as_started_if_argo_skipped_its_machine_step():
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_per_machine_steps_find_the_argo_node_of_the_step_that_supervises_them():
+def test_argo_node_of_the_workers_step_is_found_in_the_same_step_group_as_its_per_machine_steps():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -100,7 +100,7 @@ def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, 
     assert run.failure == f"{phase} hook b failed (try 1)"
 
 
-def test_hook_phase_that_fails_without_a_pod_reports_argos_message():
+def test_message_from_argo_is_reported_if_hooks_fail_before_any_pod_is_created():
     (run,) = hook_runs(phase_nodes("before-machine", "Error", message="no such template"))
     assert run.failure == "beforeMachine hooks failed (no such template)"
 

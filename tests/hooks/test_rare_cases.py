@@ -102,7 +102,7 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
     assert lab.removed == []
 
 
-def test_run_fails_if_a_hook_is_configured_for_a_phase_that_its_running_workflow_lacks(monkeypatch):
+def test_run_fails_if_a_newly_configured_hook_has_no_step_in_the_already_running_workflow(monkeypatch):
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
     stores(monkeypatch)
     monkeypatch.setattr(argo, "ORDER", tuple(each for each in argo.ORDER if each != BEFORE))

@@ -21,7 +21,7 @@ def test_workflow_shows_a_step_for_every_replaced_machine_once_and_in_order(late
     assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
 
 
-def test_permits_do_not_wait_for_slow_per_machine_workflow_pods_if_there_are_no_hooks():
+def test_without_hooks_permits_are_not_delayed_by_slow_pods_that_only_show_progress_in_argo():
     lab = Hooked("w", hooks={})
     lab.latency = 100
     lab.run().succeeded()
@@ -38,7 +38,7 @@ def test_workflow_shows_soak_and_health_check_as_stages_of_a_machines_replacemen
     assert only.ended > max(600, lab.available_at("w-2") + SOAK)
 
 
-def test_unfinished_replacement_is_shown_as_a_failed_argo_step_and_is_shown_again_by_the_next_run():
+def test_unfinished_replacement_shows_as_failed_in_argo_and_as_succeeded_in_the_run_that_finishes_it():
     lab = Hooked("w", workers={"w": 1}, hooks={})
     lab.plan("w-2", ready=500)
     assert [(each.machine, each.phase) for each in lab.run(**SOAKING).rounds] == [("w-1", "Failed")]

@@ -174,7 +174,7 @@ def test_before_machine_hook_limits_concurrent_replacements_to_one():
 
 
 @pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
-def test_before_machine_hook_reruns_when_another_worker_becomes_next(when):
+def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_to_be_removed(when):
     lab = Hooked("w")
     mark = (faults.annotate, lab, "w-3", DELETE_MACHINE)
     if when == "unused permit":
@@ -250,7 +250,7 @@ def test_hook_result_over_4_kib_is_passed_as_empty(result, kept):
     assert [call.values["prepared"] for call in lab.called(AFTER)] == [result if kept else ""]
 
 
-def test_oversized_hook_result_is_not_replaced_by_another_hooks_result():
+def test_after_machine_hooks_get_an_empty_prepared_input_if_the_before_machine_result_is_too_large():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["ticket", "disks"], AFTER: ["disks", "other"]}})
     lab.result_of = lambda call: "x" * 5000 if call.name == "disks" else "ticket 7"
     lab.run().succeeded()

@@ -69,7 +69,7 @@ def test_layer_digest_does_not_depend_on_umask(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_bytecode_holds_image_paths_instead_of_build_paths(source: Path) -> None:
+def test_pyc_files_refer_to_source_paths_inside_the_image_and_not_to_the_build_directory(source: Path) -> None:
     """The build directory differs on every build, so it must not appear in the bytecode."""
     archive = build.build(source).archive
     with tarfile.open(archive) as image:

@@ -65,7 +65,7 @@ def test_status_fails_with_hint_when_node_is_stopped_or_missing(
     assert (code, f"{seen}; next: scripts/cluster up --provider kind" in said) == (1, True)
 
 
-def test_half_created_node_is_not_reported_as_running(on_kind: Machine, shell: Shell) -> None:
+def test_kind_cluster_without_a_kubeconfig_is_reported_as_half_created(on_kind: Machine, shell: Shell) -> None:
     on_kind.kubeconfig.unlink()
     assert "half-made" in shell("status")[1]
     assert shell("env")[0] == 1

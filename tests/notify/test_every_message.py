@@ -82,7 +82,7 @@ def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
 
 
 @pytest.mark.parametrize(("form", "mark"), [(Notify.WEBHOOK, b'"repeat": true'), (Notify.NTFY, b"(again)")])
-def test_notification_is_redelivered_marked_as_repeat_after_step_is_killed_while_sending(
+def test_notification_is_sent_again_and_marked_as_a_repeat_if_the_step_was_killed_while_sending_it(
     form: Notify, mark: bytes, tmp_path: Path
 ) -> None:
     with closing(Inbox()) as inbox:

@@ -42,7 +42,7 @@ def test_final_message_is_retried_for_a_minute_marked_as_repeat() -> None:
     assert clock.now() == after(60)
 
 
-def test_run_status_message_gets_no_delivery_warning_when_final_notification_is_delivered() -> None:
+def test_no_warning_is_appended_to_the_status_message_if_the_final_notification_was_delivered() -> None:
     assert notify.tell_end(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
 
 

@@ -81,7 +81,7 @@ def test_alertmanager_is_sent_an_active_alert_every_minute(inbox: Inbox, tmp_pat
 
 
 @pytest.mark.thorough
-def test_report_step_repeats_the_failure_alert_even_if_alertmanager_already_accepted_it(
+def test_exit_handler_resends_the_failure_alert_even_if_alertmanager_already_accepted_it(
     inbox: Inbox, tmp_path: Path
 ) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, Notify.ALERTMANAGER, url=inbox.url)

@@ -30,7 +30,9 @@ def ends_as_it_must(name: str, disturbance: str, seed: int) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("name", "disturbance"), SAMPLE)
-def test_sampled_scenarios_keep_expected_exit_code_under_disturbance(name: str, disturbance: str) -> None:
+def test_sampled_scenarios_end_with_the_expected_exit_code_despite_management_cluster_faults(
+    name: str, disturbance: str
+) -> None:
     ends_as_it_must(name, disturbance, seed=1)
 
 
@@ -38,7 +40,7 @@ def test_sampled_scenarios_keep_expected_exit_code_under_disturbance(name: str, 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("disturbance", ALL)
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_harmless_management_cluster_disturbances_change_the_exit_code_of_no_scenario(
+def test_every_scenario_keeps_its_exit_code_under_harmless_disturbances_of_the_management_cluster(
     name: str, disturbance: str, seed: int
 ) -> None:
     ends_as_it_must(name, disturbance, seed)

@@ -50,7 +50,7 @@ def test_pod_killed_after_storing_its_result_in_the_lease_exits_with_that_result
     assert (killed.exit, killed.rules) == (whole.exit, whole.rules) == (Exit.REFUSED, {"replicas"}), killed.log
 
 
-def test_overlapping_control_plane_replacements_during_capi_upgrade_are_no_budget_violation() -> None:
+def test_run_succeeds_with_one_control_plane_machine_starting_one_deleting_and_one_lacking_conditions() -> None:
     """Check that the run waits instead of failing with G2 (too many machines down) when one control-plane machine has
     unreadable conditions, one is starting and one is deleting.
 

@@ -119,7 +119,7 @@ def test_oracle_reports_safety_rule_s4_when_max_remediations_is_exceeded() -> No
     assert step.broken == ["S-4"]
 
 
-def test_oracle_counts_a_reboot_call_with_unknown_outcome_as_an_action_but_not_a_refused_one() -> None:
+def test_safety_oracle_counts_a_reboot_whose_request_was_lost_but_not_one_that_was_refused() -> None:
     step = Reckless()
     for fault, counted in (("refused", 0), ("lost before", 1)):
         faults.reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))

@@ -81,6 +81,6 @@ def test_killed_step_never_repeats_remediation_action() -> None:
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", ACTS)
-def test_remediating_step_killed_at_every_point_repeats_no_action(name: str) -> None:
+def test_no_reboot_or_delete_is_repeated_no_matter_when_the_step_is_killed(name: str) -> None:
     for moment in range(1, undisturbed(ACTS[name])[1].moments):
         does_no_more(ACTS[name], moment)

@@ -52,7 +52,7 @@ some = pytest.mark.parametrize(
 
 
 @some
-def test_only_the_expected_scenarios_remediate_when_api_responses_are_complete(name: str) -> None:
+def test_machines_are_remediated_in_exactly_the_expected_scenarios_when_no_api_data_is_hidden(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 

@@ -33,13 +33,15 @@ def a_neighbour_dies(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @acting
-def test_run_does_not_remediate_based_on_data_read_before_its_process_was_frozen(name: str, deep: bool) -> None:
+def test_run_whose_process_was_paused_does_not_remediate_based_on_data_read_before_the_pause(
+    name: str, deep: bool
+) -> None:
     for request in requests(ACTS[name], deep):
         judge, run = ACTS[name].play(pause=(request, a_neighbour_dies))
         assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
 
 
-def test_oracle_flags_reboot_when_peer_machine_dies_between_last_safety_check_and_request() -> None:
+def test_safety_oracle_flags_a_reboot_that_is_sent_just_after_another_machine_died() -> None:
     """Check that the oracle flags a reboot sent just after a peer machine died.
 
     No client can close this race (F-G10), so it is the positive control for the process-freeze test.

@@ -53,7 +53,7 @@ def test_oracle_reports_violation_when_run_has_weaker_settings_than_the_scenario
         ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
     ],
 )
-def test_invariant_checker_reports_a_violation_when_the_run_is_deliberately_misconfigured(
+def test_invariant_checker_detects_failures_that_are_provoked_with_bad_run_parameters(
     invariant: str, scenario: Scenario, parameters: dict
 ) -> None:
     assert invariant in Rollout(scenario, **parameters).play()
@@ -67,7 +67,9 @@ def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
 
 @pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
 @pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
-def test_next_run_completes_soak_or_health_check_if_run_is_stopped_at_the_last_machine(wait: dict, delay: int) -> None:
+def test_next_run_finishes_the_last_machines_soak_or_health_check_after_a_run_is_stopped(
+    wait: dict, delay: int
+) -> None:
     rollout = Rollout(replace(SINGLE, events=(Event("stop", 1, delay),), **wait))
     assert rollout.play() == {}
     assert [run.exit for run in rollout.runs] == [None, 0]

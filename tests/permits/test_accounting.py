@@ -59,7 +59,7 @@ OPEN = {
 
 
 @pytest.mark.parametrize(("state", "pools"), **cases(OPEN))
-def test_override_or_exemption_lets_a_pool_remove_machines_without_permits(state, pools):
+def test_pool_needs_no_permits_if_it_is_exempt_or_an_operator_has_opened_its_gate(state, pools):
     snapshot = make_poll(**state).snapshot
     assert [pool.name for pool in snapshot.pools if accounting.is_open(snapshot, pool)] == pools
 
@@ -76,7 +76,9 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_override_covers_a_permit_only_if_both_allow_the_same_removal(entry, by_hand, expected):
+def test_permit_counts_as_already_granted_by_a_manual_override_only_if_both_allow_the_same_removal(
+    entry, by_hand, expected
+):
     assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -125,7 +127,7 @@ GOING = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
-def test_machines_expected_to_be_removed_are_derived_from_permits_and_machine_set_replicas(state, names):
+def test_permits_and_machine_set_replica_counts_determine_which_machines_are_about_to_be_removed(state, names):
     poll = make_poll(**state)
     assert [m.name for pool in poll.pools for m in accounting.expected_to_go(poll, pool)] == names
 

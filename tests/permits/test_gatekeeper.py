@@ -94,7 +94,7 @@ def test_poll_that_changes_no_permit_writes_nothing_to_the_api():
 
 
 @pytest.mark.parametrize(("age", "verdict", "permits"), [(0, WAIT, [CP1]), (1, RELIST, [])])
-def test_permit_is_not_granted_on_precondition_results_from_an_earlier_poll(age, verdict, permits):
+def test_permit_is_granted_only_if_preconditions_were_evaluated_in_the_current_poll(age, verdict, permits):
     step = Step(cp=OLD, preconditions="references")
     poll = step.poll()
     passed = Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
@@ -107,21 +107,21 @@ def test_permit_is_granted_only_after_all_objects_are_listed_again():
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_worker_permit_is_granted_only_after_the_new_machine_set_is_recorded_and_objects_are_reread():
+def test_worker_permit_is_granted_one_poll_after_the_new_machine_set_is_recorded_in_the_rollout_permit():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
-def test_once_a_worker_permit_is_used_the_replacement_is_logged_and_current_sets_is_cleared():
+def test_used_worker_permit_logs_the_replacement_and_clears_the_current_sets_field_of_the_rollout_permit():
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
     assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
-def test_gatekeeper_updates_the_status_and_keeps_existing_permits_after_the_workflow_is_stopped():
+def test_rollout_permit_is_still_updated_and_keeps_its_permits_after_the_workflow_is_stopped():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
     assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
@@ -136,7 +136,7 @@ def test_machine_updated_in_place_can_be_granted_a_second_permit():
 
 
 @pytest.mark.parametrize("change", [{"cluster": HOLD}, {"cp": "old old+marked old"}])
-def test_permit_is_revoked_even_if_objects_are_cached_and_the_admission_policy_is_missing(change):
+def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admission_policy(change):
     step = Step(cp=OLD, permits=[CP1])
     step.policy = None
     step.put("Lease", NAME)
@@ -162,7 +162,7 @@ OBSTACLES = {
 
 
 @pytest.mark.parametrize(("obstacle", "text"), **cases(OBSTACLES))
-def test_no_permit_if_the_policy_is_missing_the_run_is_stopped_the_lease_is_lost_or_a_write_fails(obstacle, text):
+def test_permit_is_withheld_after_a_missing_policy_a_stopped_run_a_lost_lease_or_a_failed_write(obstacle, text):
     step = Step(cp=OLD)
     obstacle(step)
     assert_withheld(step.after_poll(), text)
@@ -220,12 +220,12 @@ def test_step_waits_until_it_holds_the_lease_and_fails_the_run_if_it_loses_the_l
     assert verdict.sentence.endswith("capi-rollout submit --cluster homelab --cluster-namespace default [fence]")
 
 
-def test_a_poll_that_ends_the_step_grants_nothing():
+def test_no_permit_is_granted_at_the_poll_in_which_the_step_finishes():
     step, done = Step(cp=OLD), Verdict(Exit.DONE, "done")
     assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
 
 
-def test_lease_that_alerts_the_operator_is_retried_after_an_error_and_rewritten_only_on_change():
+def test_operator_alert_is_written_to_its_lease_only_when_it_changes_and_is_retried_after_an_error():
     step = Step(memory=HELD_SINCE)
     step.errors["get attention"] = [Unreachable("down")]
     assert (step.after_poll(), step.attention) == (WAIT, None)
@@ -268,7 +268,7 @@ def test_last_known_suspend_state_is_kept_when_the_workflow_cannot_be_read():
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
 
 
-def test_gatekeeper_does_not_fetch_the_workflow_while_the_admission_policy_is_missing():
+def test_gatekeeper_does_not_read_the_runs_argo_workflow_while_the_admission_policy_is_missing():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
@@ -276,7 +276,7 @@ def test_gatekeeper_does_not_fetch_the_workflow_while_the_admission_policy_is_mi
     assert "get Workflow" not in step.requests
 
 
-def test_waiting_run_revokes_its_permits_and_records_since_when_it_has_needed_an_operator():
+def test_waiting_run_revokes_its_permits_and_records_when_it_began_to_need_an_operator():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.edit_gate(current_sets={"w": "w-new"})
     step.keep_closed()
@@ -284,7 +284,7 @@ def test_waiting_run_revokes_its_permits_and_records_since_when_it_has_needed_an
     assert step.events == [PermitChanged(NOON, False, "MachineSet", "w-old", 2)]
 
 
-def test_waiting_run_stores_replacement_records_and_does_not_delete_old_permits():
+def test_gatekeeper_in_the_wait_step_records_replacements_but_leaves_existing_permits_unchanged():
     step = Step(w=OLD, permits=[permit("cp-0")])
     step.keep_closed(w="old+deleting old old")
     assert (step.gate.permits, step.gate.run) == ((permit("cp-0"),), "argo/run")
@@ -301,7 +301,7 @@ def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
 
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
-def test_waiting_run_sends_no_api_request_if_it_lacks_the_lease_or_the_rollout_permit_is_missing(has_lease):
+def test_waiting_run_does_not_try_to_revoke_permits_without_the_lease_or_the_rollout_permit_object(has_lease):
     step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
@@ -309,7 +309,7 @@ def test_waiting_run_sends_no_api_request_if_it_lacks_the_lease_or_the_rollout_p
     assert step.requests == []
 
 
-def test_finishing_step_revokes_its_permits_and_clears_the_needs_attention_alert():
+def test_step_revokes_its_permits_and_clears_the_needs_attention_alert_when_it_finishes():
     step = Step(cp=OLD, memory=HELD_SINCE)
     step.after_poll()
     step.policy = None
@@ -318,7 +318,7 @@ def test_finishing_step_revokes_its_permits_and_clears_the_needs_attention_alert
     assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_suspending_a_run_saves_its_replacement_records_and_keeps_its_operator_alert_timer():
+def test_suspending_a_run_saves_its_replacement_records_and_the_time_since_it_has_needed_an_operator():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")

@@ -61,7 +61,9 @@ ALWAYS = {
 
 @pytest.mark.parametrize("workers", [OLD, HOSTLESS])
 @pytest.mark.parametrize(("state", "expected"), **cases(ALWAYS))
-def test_general_blockers_such_as_a_pause_withhold_permit_even_for_a_machine_without_a_host(state, expected, workers):
+def test_blockers_such_as_a_pause_withhold_the_permit_even_for_a_machine_that_has_no_bare_metal_host(
+    state, expected, workers
+):
     check("w", {"w": workers} | state, expected)
 
 
@@ -136,7 +138,7 @@ ORDER = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
-def test_worker_permit_waits_for_control_plane_rollout_and_replacement_of_broken_machines(state, expected):
+def test_healthy_worker_gets_no_permit_while_the_control_plane_rolls_out_or_a_repair_must_go_first(state, expected):
     check("w", state, expected)
 
 
@@ -268,7 +270,9 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_health_of_the_machine_to_be_removed_determines_which_rules_withhold_its_permit(state, rule, held, kind):
+def test_broken_degraded_and_healthy_machines_are_each_blocked_only_by_the_rules_that_apply_to_them(
+    state, rule, held, kind
+):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)
 
 

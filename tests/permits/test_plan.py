@@ -53,13 +53,13 @@ def test_each_outdated_pool_gets_either_an_allowed_removal_or_a_reason_to_withho
     assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
 
 
-def test_pool_with_two_machines_that_could_be_removed_next_reports_why_each_must_wait():
+def test_reason_for_waiting_is_reported_for_each_of_two_machines_that_a_pool_could_remove_next():
     (turn,) = plan(make_poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
     assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
     assert turn.hold.text == turn.waits[0].text
 
 
-def test_too_short_window_is_reported_but_does_not_end_the_run_while_the_pool_also_has_a_pending_wait():
+def test_too_short_maintenance_window_does_not_end_the_run_while_the_pool_also_waits_for_something_else():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
@@ -74,11 +74,13 @@ WANTED = {
 
 
 @pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
-def test_workers_step_may_permit_control_plane_removals_but_the_reverse_only_for_a_broken_worker(state, step, permits):
+def test_workers_step_may_permit_control_plane_machines_but_control_plane_step_only_broken_workers(
+    state, step, permits
+):
     assert list(wanted(make_poll(**state), step)) == permits
 
 
-def test_current_machine_set_name_is_recorded_only_for_machine_deployments_that_have_a_permit():
+def test_up_to_date_machine_set_is_listed_only_for_machine_deployments_that_have_a_permit():
     assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
@@ -94,7 +96,7 @@ WORK = {
 
 
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
-def test_run_sees_pending_removals_and_repairs_only_in_the_pools_of_its_own_scope(state, work, repairs):
+def test_run_counts_pending_removals_and_repairs_as_work_only_in_the_pools_that_it_covers(state, work, repairs):
     poll = make_poll(**state)
     assert (has_work(poll), has_repairs(poll)) == (work, repairs)
 
@@ -126,18 +128,18 @@ DEAD_ENDS = {
 
 
 @pytest.mark.parametrize(("state", "step", "expected"), **cases(DEAD_ENDS))
-def test_run_ends_when_its_permit_is_blocked_by_something_that_waiting_cannot_resolve(state, step, expected):
+def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_cannot_resolve(state, step, expected):
     found = dead_end(make_poll(**state), step)
     assert (found and (found.rule, found.subject)) == expected
 
 
-def test_message_suggests_scope_all_if_a_machine_outside_the_runs_scope_must_be_replaced_again():
+def test_message_suggests_scope_all_if_a_new_machine_outside_the_runs_scope_itself_needs_replacing():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
-def test_pool_counts_as_permanently_blocked_by_a_rule_that_waiting_cannot_resolve(rule):
+def test_pool_is_permanently_blocked_if_waiting_cannot_clear_the_rule_that_blocks_it(rule):
     assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).final
 
 

@@ -22,18 +22,20 @@ LOSSES = {
 
 
 @pytest.mark.parametrize(("pool", "states", "state", "loss"), **cases(LOSSES))
-def test_removal_is_classified_as_healthy_degraded_broken_or_lossless_by_machine_state(pool, states, state, loss):
+def test_machine_state_decides_whether_a_removal_loses_a_healthy_degraded_or_broken_machine_or_nothing(
+    pool, states, state, loss
+):
     poll = make_poll(**{pool: states}, **state)
     assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
-def test_removing_a_healthy_machine_costs_availability_and_removing_an_unavailable_one_is_a_repair():
+def test_only_removing_a_healthy_machine_lowers_availability_and_removing_a_down_one_counts_as_a_repair():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
     assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
 
 
-def test_removal_is_displayed_as_its_machine_name_or_else_as_an_unfilled_replica_of_its_machine_set():
+def test_text_of_a_removal_names_the_machine_or_names_the_machine_set_if_there_is_no_machine():
     assert str(Removal(permit("w-old", 2), (machine_of(make_poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
     assert str(Removal(permit("w-old", 2), (), Loss.NOTHING)) == "an unfilled replica of MachineSet w-old"
 
@@ -103,6 +105,8 @@ def test_available_machines_are_removed_from_oldest_machine_set_and_unavailable_
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_permit_uses_the_lower_of_the_reported_ready_replicas_and_the_machines_seen_ready(reported, expected):
+def test_permit_records_the_lower_of_the_machine_sets_ready_replicas_and_its_count_of_ready_machines(
+    reported, expected
+):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
     assert entry.ready == expected

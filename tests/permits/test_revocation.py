@@ -55,7 +55,9 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
-def test_run_revokes_permits_only_if_it_holds_the_lease_or_granted_them_or_their_run_is_dead(holder, run, gate, writes):
+def test_run_revokes_another_runs_permits_only_if_it_holds_the_lease_or_the_other_run_is_dead(
+    holder, run, gate, writes
+):
     api = with_a_permit(run, **gate)
     api.start("other")
     api.put("Lease", NAME, spec={"holderIdentity": holder})
@@ -66,7 +68,7 @@ def test_run_revokes_permits_only_if_it_holds_the_lease_or_granted_them_or_their
     assert api.seconds == (60 if writes and run == "argo/dead" else 0), "only an expired Lease is taken over"
 
 
-def test_failed_revocation_is_reported_when_a_dead_runs_lease_cannot_be_taken_over():
+def test_failure_to_revoke_permits_is_reported_if_the_lease_of_a_dead_run_cannot_be_taken_over():
     api = with_a_permit("argo/dead")
     api.put("Lease", NAME, spec={"holderIdentity": "argo/dead/uid-dead"})
     api.errors["update Lease"] = [Conflict("modified")] * 100
@@ -104,7 +106,7 @@ def test_revocation_fails_without_retry_when_the_lease_is_malformed():
 
 
 @pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
-def test_step_stores_its_replacement_records_at_exit_unless_someone_else_has_changed_them(stored, names):
+def test_exiting_step_stores_its_replacement_records_unless_another_writer_changed_the_stored_records(stored, names):
     api = with_a_permit()
     if stored == "never-written":
         api.edit_gate(records=Records())
@@ -117,7 +119,7 @@ def test_step_stores_its_replacement_records_at_exit_unless_someone_else_has_cha
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_write_to_the_lease_that_triggers_the_attention_alert_is_retried_only_after_a_transient_error(error, settled):
+def test_updating_the_lease_behind_the_needs_attention_alert_is_retried_only_after_a_transient_error(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

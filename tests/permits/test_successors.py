@@ -49,7 +49,7 @@ NO_SUCCESSOR = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(NO_SUCCESSOR))
-def test_worker_removal_is_held_when_replacement_could_not_be_created(state, expected):
+def test_worker_gets_no_removal_permit_if_cluster_api_could_not_create_its_replacement(state, expected):
     poll = make_poll(**{"w": OLD} | state)
     pool = pool_of(poll, "w")
     assert_findings(no_successor(poll, pool, removals(poll, pool)[0]), expected)

@@ -62,7 +62,7 @@ CAUSES = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(CAUSES))
-def test_message_attributes_an_unused_permit_to_back_off_or_an_error_or_an_unknown_cause(state, expected):
+def test_message_gives_the_likely_reason_why_a_controller_has_not_used_its_permit(state, expected):
     found = list(unused_permits(make_poll(**state)))
     assert [each.rule for each in found] == ([expected[0]] if expected else [])
     for each in found:
@@ -95,12 +95,12 @@ def test_unused_permit_message_suggests_a_controller_log_command_for_every_provi
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
-def test_timeout_is_postponed_for_17_minutes_of_controller_back_off_whatever_the_sync_period(period):
+def test_unused_permit_delays_the_run_timeout_by_up_to_17_minutes_whatever_the_sync_period(period):
     waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 
 
 @pytest.mark.parametrize(("period", "minutes"), [("0s", 10), ("1m", 1), ("1h", 17)])
-def test_back_off_estimate_follows_sync_period(period, minutes):
+def test_estimated_controller_back_off_depends_on_the_controllers_sync_period(period, minutes):
     poll = make_poll(cp_pool=TALOS, sync_period=period)
     assert [back_off(poll, pool_of(poll, name)) for name in ("cp", "w")] == [timedelta(0), timedelta(minutes=minutes)]

@@ -121,7 +121,7 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     assert (found.exit, found.insights[0].rule) == (3, "fence")
 
 
-def test_workers_scope_lists_only_workers_but_mentions_control_plane() -> None:
+def test_plan_for_workers_only_lists_no_control_plane_pool_but_notes_that_workers_wait_for_it() -> None:
     found = of_cluster(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
     assert "until the whole control plane" in found.insights[0].what
@@ -162,7 +162,7 @@ def test_plan_says_rollout_may_not_fit_the_window_when_no_earlier_rollout_gives_
     assert "may not fit in the maintenance window" in said(ahead(windows="sat 22:00 6h"))
 
 
-def test_pool_with_pending_topology_upgrade_is_named() -> None:
+def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() -> None:
     found = ahead(Person())
     pools = tuple(replace(pool, pending="v9 is pending") for pool in found.poll.snapshot.pools)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))

@@ -52,7 +52,7 @@ def test_pools_are_listed_in_workflow_template_order(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_worker_commit_on_live_cluster_is_pending_and_suggests_submit(tmp_path: Path) -> None:
+def test_plan_shows_a_workers_only_commit_as_pending_and_suggests_submitting_a_workers_run(tmp_path: Path) -> None:
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
     live.poller.observer.parameters = parameters(enforce="true")
     plan = of_cluster(look_ahead(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
@@ -78,7 +78,7 @@ def test_enforce_mode_time_estimate_sums_the_pools_that_the_budget_forces_to_run
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["gated", "watched"])
-def test_missing_sync_waves_are_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
+def test_missing_argo_cd_sync_waves_are_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
     tmp_path: Path, text: str, level: str
 ) -> None:
     text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")

@@ -84,7 +84,7 @@ def test_plan_reports_a_change_to_an_exempt_pool_as_feasible_and_not_held_by_the
 
 
 @pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
-def test_pool_with_nonzero_max_surge_is_an_error_if_only_it_changes_and_otherwise_a_warning(
+def test_nonzero_max_surge_is_an_error_if_no_other_pool_changes_and_a_warning_if_others_do(
     tmp_path: Path, others: bool, level: str, code: int
 ) -> None:
     text = GATED.replace(*SURGE)

@@ -129,7 +129,9 @@ def test_folder_without_pools_raises_no_pools(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_parallel_deployments_or_max_surge_make_commit_infeasible(tmp_path: Path) -> None:
+def test_commit_is_infeasible_if_it_rolls_out_several_machine_deployments_or_max_surge_is_not_zero(
+    tmp_path: Path,
+) -> None:
     assert errors(change(tmp_path, edited(("v1.36.1", "v1.36.2")))) == {"parallel-deployments"}
     assert errors(change(tmp_path / "other", newer("workers", text=CLUSTER.replace('"0%"', "1")))) == {"max-surge"}
 
@@ -163,7 +165,7 @@ def test_kustomize_build_failure_is_an_error(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_plan_objects_to_a_minor_upgrade_without_a_custom_argo_cd_machine_deployment_health_check(
+def test_plan_objects_to_a_minor_upgrade_if_argo_cd_would_wait_for_machine_deployments_to_be_healthy(
     tmp_path: Path,
 ) -> None:
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])

@@ -63,7 +63,9 @@ def test_plan_reports_that_protect_would_reject_a_pool_deletion_or_a_large_scale
 
 
 @pytest.mark.thorough
-def test_pool_removed_from_git_is_not_reported_as_rejected_if_argo_cd_would_not_prune_it(tmp_path: Path) -> None:
+def test_plan_does_not_warn_that_protect_rejects_a_pool_deletion_if_argo_cd_would_not_prune_the_pool(
+    tmp_path: Path,
+) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(), CLUSTER + gate(), ARGO))) == []
 
 

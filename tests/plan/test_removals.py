@@ -86,7 +86,7 @@ def test_plan_counts_machines_that_commit_deletes_per_pool(
     assert (deleted(found), found.exit, names(found).split()) == (expected, code, list(expected))
 
 
-def test_a_control_plane_may_shrink_to_three(tmp_path: Path) -> None:
+def test_plan_accepts_scaling_a_control_plane_down_from_five_machines_to_three(tmp_path: Path) -> None:
     found = of_files(commit(tmp_path, CLUSTER, control_plane(5)))
     assert (deleted(found), found.exit) == ({"homelab-cp": 2}, 0)
 
@@ -208,7 +208,9 @@ def skips(found: Plan | Commits) -> bool:
 @pytest.mark.thorough
 @pytest.mark.parametrize("text", [CLUSTER, RKE2], ids=["talos", "rke2"])
 @pytest.mark.parametrize(("old", "expected"), [("v1.34.9", True), ("v1.35.0", False), ("v1.38.0", True)])
-def test_a_commit_must_not_skip_a_minor_version(text: str, old: str, expected: bool, tmp_path: Path) -> None:
+def test_plan_reports_a_commit_that_skips_a_kubernetes_minor_version(
+    text: str, old: str, expected: bool, tmp_path: Path
+) -> None:
     assert skips(of_files(commit(tmp_path, text, newer("cp", old, text)["lab/all.yaml"]))) is expected
 
 

@@ -56,7 +56,7 @@ def test_cluster_class_version_upgrade_is_feasible_with_its_pools_replaced_in_se
     )
 
 
-def test_empty_and_new_pools_of_a_topology_replace_nothing(tmp_path: Path) -> None:
+def test_plan_lists_no_replacements_for_cluster_class_pools_that_are_new_or_have_zero_replicas(tmp_path: Path) -> None:
     empty = topology.CLUSTER.replace("name: one", "name: one\n        replicas: 0")
     after = empty.replace(*UPGRADE)
     before = topology.TREE | CLASS_SURGING | {"lab.yaml": empty.partition("      - name: two")[0]}
@@ -120,7 +120,7 @@ def machines(*names: str, version: str = "v1.36.1", disk: str = "sda") -> str:
 
 
 @pytest.mark.parametrize("after", [machines("a", version="v1.36.2"), machines("a", disk="sdb")])
-def test_changed_machine_without_a_pool_is_reported_as_a_change_that_cannot_be_evaluated(
+def test_plan_reports_that_it_cannot_evaluate_a_change_to_a_machine_that_belongs_to_no_pool(
     after: str, tmp_path: Path
 ) -> None:
     found = of_files(commit(tmp_path, after, machines("a")))
@@ -194,7 +194,7 @@ INPUTS = {
 
 
 @pytest.mark.parametrize("case", INPUTS)
-def test_change_to_the_values_or_version_of_an_external_helm_chart_is_reported_as_not_evaluated(
+def test_plan_reports_that_it_cannot_evaluate_a_changed_version_or_values_of_an_external_helm_chart(
     case: str, tmp_path: Path
 ) -> None:
     before = INPUTS[case]

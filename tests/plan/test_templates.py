@@ -66,7 +66,7 @@ def test_a_template_that_may_come_from_a_remote_base_is_not_checked(tmp_path: Pa
     assert of_files(compare(tmp_path, APART | remote, pointed("workers"))).clusters[0].not_checked
 
 
-def test_a_new_template_that_no_kustomization_lists_is_not_feasible(tmp_path: Path) -> None:
+def test_plan_reports_a_new_template_as_missing_if_no_kustomization_lists_its_file(tmp_path: Path) -> None:
     before = APART | {"metal/kustomization.yaml": "resources: [template.yaml]\n"}
     after = pointed("workers") | {"metal/new.yaml": TEMPLATE.replace("homelab", "homelabx")}
     assert errors(compare(tmp_path / "unlisted", before, after)) == {"missing-template"}
@@ -74,11 +74,13 @@ def test_a_new_template_that_no_kustomization_lists_is_not_feasible(tmp_path: Pa
     assert compare(tmp_path / "listed", before, after | listed).objections == ()
 
 
-def test_removing_a_template_that_is_in_use_is_not_feasible(tmp_path: Path) -> None:
+def test_plan_reports_an_error_if_a_commit_removes_a_template_that_is_still_in_use(tmp_path: Path) -> None:
     assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"missing-template"}
 
 
-def test_existing_misspelt_template_reference_is_an_error_only_if_commit_triggers_a_rollout(tmp_path: Path) -> None:
+def test_template_name_that_was_already_misspelt_is_an_error_only_if_the_commit_triggers_a_rollout(
+    tmp_path: Path,
+) -> None:
     before = INSIDE | pointed("workers")
     assert compare(tmp_path / "idle", before, {"other.yaml": "a: 1\n"}).objections == ()
     assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {

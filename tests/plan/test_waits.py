@@ -53,7 +53,7 @@ def test_plan_lists_windows_soak_times_approvals_health_checks_and_hooks(tmp_pat
         (["sat 22:00 2h", "sun 00:00 2h"], "info"),
     ],
 )
-def test_maintenance_window_must_be_longer_than_the_health_checks_stable_time(
+def test_plan_rejects_a_maintenance_window_that_is_too_short_for_a_health_checks_stable_for_period(
     windows: list[str], level: str, tmp_path: Path
 ) -> None:
     found = planned(tmp_path, windows=windows, checks=[SLOW])
@@ -62,7 +62,7 @@ def test_maintenance_window_must_be_longer_than_the_health_checks_stable_time(
 
 
 @pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
-def test_slow_health_check_makes_the_window_too_short_only_if_its_own_pool_rolls_out(
+def test_plan_refuses_a_window_too_short_for_a_pools_health_check_only_if_that_pool_rolls_out(
     pool: str, code: int, tmp_path: Path
 ) -> None:
     cluster = {"workers": [POOL | {"name": "homelab-storage", "checks": [SLOW]}]}

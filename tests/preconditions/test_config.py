@@ -43,7 +43,9 @@ def test_run_receives_enabled_preconditions_and_both_global_and_per_cluster_waiv
 
 @pytest.mark.parametrize(("level", "line"), [("site", 2), ("cluster", 6)])
 @pytest.mark.parametrize("waiver", ["minorskip", "quorum", "*", "downgrade/", "downgrade,minor-skip", "downgrade/a b"])
-def test_bad_waiver_is_an_error_with_its_line_and_the_valid_rules(tmp_path, waiver, level, line):
+def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_that_can_be_waived(
+    tmp_path, waiver, level, line
+):
     with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*preconditions.waive") as error:
         load(written(tmp_path, **{level: f"preconditions: {{waive: ['{waiver}']}}"}))
     assert (waiver in str(error.value), "kubelet-skew" in str(error.value)) == (True, True)

@@ -111,7 +111,7 @@ def test_image_url_that_contains_credentials_is_not_requested(server: Faulty) ->
     assert (statuses(metal3(server.url)), len(server.seen)) == ([UNKNOWN], 1)
 
 
-def test_a_checksum_url_is_requested_except_for_a_live_iso(server: Faulty) -> None:
+def test_image_precondition_also_requires_the_checksum_file_unless_the_image_is_a_live_iso(server: Faulty) -> None:
     server.script = [reply(200), reply(404), reply(200), reply(404)]
     (missing,) = evaluated(metal3(f"{server.url}/os", f"{server.url}/os.sha256"))
     assert (missing.status, missing.name.rpartition("/")[2]) == (FAILED, "os.sha256")
@@ -170,7 +170,9 @@ def test_image_is_looked_up_once_for_all_pools_and_cached_only_if_it_was_found(s
     assert [statuses(objects, kept=kept, at=at) for at in (1, 600, 601)] == [[], [], [FAILED]]
 
 
-def test_all_lookups_share_one_deadline(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_all_image_lookups_of_one_probe_share_a_single_time_limit(
+    server: Faulty, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(probe, "SECONDS", 0.2)
     server.script = [server.hold]
     assert statuses(metal3(f"{server.url}/os", f"{server.url}/sum")) == [UNKNOWN, UNKNOWN]
@@ -181,7 +183,7 @@ def test_image_is_not_looked_up_if_its_precondition_is_waived(server: Faulty) ->
     assert (statuses(metal3(f"{server.url}/os"), waive="missing-image/*/os"), server.seen) == ([SKIPPED], [])
 
 
-def test_a_pool_without_an_image_is_not_reported_as_passed() -> None:
+def test_images_precondition_is_skipped_or_unknown_if_no_image_can_be_determined_for_the_pool() -> None:
     assert statuses(workers("DevMachineTemplate", {})) == [SKIPPED]
     assert statuses(workers("DevMachineTemplate", {}, {})) == [SKIPPED]
     assert statuses(workers("Metal3MachineTemplate", {"customDeploy": {"method": "x"}})) == [SKIPPED]

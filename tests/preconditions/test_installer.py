@@ -47,7 +47,9 @@ def mirror(name: str = "r.example", url: str = "http://m.example", **more: Any) 
         ([{"generateType": "worker", "data": yaml.safe_dump(IMAGE)}], None),
     ],
 )
-def test_the_last_patch_decides_the_image(specs: list[dict[str, Any]], expected: str | None) -> None:
+def test_installer_image_is_taken_from_the_last_talos_patch_that_changes_it(
+    specs: list[dict[str, Any]], expected: str | None
+) -> None:
     found = installer(patches_of(*specs))
     assert (found and found.label) == expected
 

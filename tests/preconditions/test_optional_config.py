@@ -33,13 +33,15 @@ def steps_with(site: Site, secret: str) -> set[str]:
     return {each["name"] for each in steps if path in [m["mountPath"] for m in each["script"].get("volumeMounts", ())]}
 
 
-def test_the_kubeconfig_is_mounted_on_preflight_and_on_the_steps_that_evaluate_checks(tmp_path: Path) -> None:
+def test_workload_kubeconfig_secret_is_mounted_in_preflight_and_in_the_steps_that_run_health_checks(
+    tmp_path: Path,
+) -> None:
     site = loaded(tmp_path, disruptionBudgets={"secret": "reader"})
     assert steps_with(site, "reader") == {"preflight", "control-plane", "workers"} | steps_with(site, "token")
     assert "preflight" not in steps_with(site, "token")
 
 
-def test_the_admin_kubeconfig_is_rejected(tmp_path: Path) -> None:
+def test_config_may_not_use_the_admin_kubeconfig_secret_for_the_disruption_budget_precondition(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=r"preconditions\.disruptionBudgets\.secret"):
         loaded(tmp_path, disruptionBudgets={"secret": "homelab-kubeconfig"})
 

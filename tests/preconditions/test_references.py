@@ -68,13 +68,13 @@ def test_precondition_passes_with_one_list_request_per_kind_when_all_templates_e
 @pytest.mark.parametrize(
     ("kind", "name", "pool"), [(METAL3, "m", CP), (METAL3, "big", WORKERS), (BOOTSTRAP, "workers-2", WORKERS)]
 )
-def test_missing_template_fails_and_is_named(lab, kind, name, pool):
+def test_precondition_fails_and_names_the_template_if_a_referenced_template_is_missing(lab, kind, name, pool):
     del lab.templates[kind, name]
     assert lab.results() == [("missing-template", Status.FAILED, pool, name)]
     assert (f"{kind} {name}" in lab.outcomes()[0].text, permitted(lab.probed())) == (True, [])
 
 
-def test_template_of_another_kind_with_the_same_name_does_not_count(lab):
+def test_template_is_reported_as_missing_even_if_one_of_another_kind_has_the_same_name(lab):
     lab.templates[BOOTSTRAP, "big"] = lab.templates.pop((METAL3, "big"))
     assert lab.results() == [("missing-template", Status.FAILED, WORKERS, "big")]
 
@@ -178,7 +178,7 @@ def test_missing_secret_key_fails_the_precondition_without_revealing_secret_valu
     assert [each for each in ("hunter2", "aHVudGVyMi1k") if each in reported] == []
 
 
-def test_each_key_of_one_secret_is_verified(lab):
+def test_missing_key_is_reported_if_a_template_refers_to_two_keys_of_the_same_secret(lab):
     lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in ("first", "second"))))
     lab.secrets[lab.home, "vault"] = {"first": ""}
     (only,) = lab.outcomes()

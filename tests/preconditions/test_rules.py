@@ -138,13 +138,13 @@ UNDO = {
 
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
-def test_control_plane_upgrade_can_be_reverted_only_until_the_last_new_machine_has_a_node(states, expected):
+def test_reverting_a_control_plane_upgrade_is_refused_as_a_downgrade_once_the_last_machine_has_a_node(states, expected):
     poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
     assert reasons(poll) == expected
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
-def test_cluster_without_workers_may_revert_an_upgrade_until_its_last_new_machine_has_a_node(joined, expected):
+def test_reverting_an_upgrade_is_refused_only_once_every_upgraded_control_plane_machine_has_a_node(joined, expected):
     poll = versioned("36 36 36 > 35")
     *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     machines = (*others, last if joined else replace(last, node=""))
@@ -156,7 +156,7 @@ def test_downgrade_by_two_minor_versions_is_refused_even_if_a_machine_has_not_jo
     assert "downgrade" in reasons(versioned("36 > 34", "34", states={"cp": "old old old+hostless"}))
 
 
-def test_run_may_continue_an_upgrade_that_skips_a_minor_version_if_it_has_already_begun():
+def test_upgrade_that_skips_a_minor_version_may_continue_once_it_has_begun():
     assert reasons(versioned("37", "35 > 37")) == []
 
 
@@ -192,7 +192,7 @@ def test_kubelet_skew_names_the_workers_and_both_versions():
 
 
 @pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
-def test_too_old_kubelets_in_a_paused_or_surging_pool_block_the_control_plane_upgrade(pool):
+def test_too_old_kubelets_block_a_control_plane_upgrade_even_if_their_pool_is_paused_or_uses_max_surge(pool):
     poll = versioned("35 > 36", "35", "32", x_pool=pool)
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
@@ -260,9 +260,7 @@ HELD = {
 
 @pytest.mark.parametrize("status", [Status.FAILED, Status.UNKNOWN])
 @pytest.mark.parametrize(("outcome", "workers", "held"), **cases(HELD))
-def test_failed_precondition_blocks_every_healthy_machine_but_a_broken_one_only_if_it_is_affected(
-    outcome, workers, held, status
-):
+def test_broken_machine_is_blocked_only_by_failed_preconditions_of_its_own_pool_or_host(outcome, workers, held, status):
     assert permitted(probed(w=workers, x=OLD)) == ["w-old"]
     assert permitted(probed(replace(outcome, status=status), w=workers, x=OLD)) == ([] if held else ["w-old"])
 
@@ -276,7 +274,7 @@ def test_failed_precondition_of_a_worker_pool_also_blocks_the_control_plane(rule
 
 
 @pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
-def test_failed_precondition_blocks_a_control_plane_repair_only_if_it_concerns_the_control_plane(pool, expected):
+def test_replacing_a_broken_control_plane_machine_waits_only_for_control_plane_preconditions(pool, expected):
     assert permitted(probed(failed(pool), cp="old+broken old old", w=OLD)) == expected
 
 
@@ -288,12 +286,12 @@ def test_run_waits_when_a_failed_precondition_can_be_fixed_without_a_new_commit(
     assert [(each.rule, each.until, each.suspends) for each in turn.waits] == [(rule, None, False)]
 
 
-def test_rejected_talos_configuration_ends_the_run():
+def test_run_fails_with_code_3_if_the_talos_config_precondition_fails():
     poll = probed(failed("w", "talos-config"), w=OLD)
     assert (dead_end(poll).rule, preflight(poll, LeaseState(), None, None).exit) == ("talos-config", 3)
 
 
-def test_precondition_that_needs_a_new_commit_ends_the_run_even_if_another_would_only_wait():
+def test_run_ends_if_one_of_two_failed_preconditions_can_only_be_fixed_by_a_new_commit():
     poll = probed(failed("w"), failed("w", "talos-config"), w=OLD)
     assert (dead_end(poll).rule, sorted(reasons(poll))) == ("talos-config", ["missing-template", "talos-config"])
 
@@ -303,7 +301,7 @@ def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_prog
     assert (permitted(poll), dead_end(poll)) == ([], None)
 
 
-def test_missing_template_is_named_although_cluster_api_creates_no_machine_set_for_it():
+def test_wait_is_attributed_to_the_missing_template_and_not_to_the_missing_new_machine_set():
     poll = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
     (turn,) = plan(poll)
     assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
@@ -428,7 +426,7 @@ def test_no_permit_is_granted_until_every_enabled_precondition_has_a_result(eval
 
 
 @pytest.mark.parametrize(("age", "current"), [(0, True), (120, False)])
-def test_permit_needs_precondition_results_from_the_same_poll(age, current):
+def test_precondition_results_from_an_earlier_poll_are_too_old_to_grant_a_permit(age, current):
     poll = make_poll(w=OLD, preconditions="references")
     assert are_current(with_results(poll, Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
 

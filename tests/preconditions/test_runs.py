@@ -38,7 +38,7 @@ def untouched(lab: Lab) -> bool:
 
 @pytest.mark.parametrize("probes", ["references", None], ids=["references", "an older config file"])
 @pytest.mark.parametrize(("version", "rule"), [("v1.37.0", "minor-skip"), ("v1.34.0", "downgrade")])
-def test_minor_skip_or_downgrade_removes_no_machine_and_the_corrected_commit_rolls_out(version, rule, probes):
+def test_downgrade_or_skipped_minor_version_removes_no_machine_until_the_version_is_corrected(version, rule, probes):
     lab = Probing()
     upgrade(lab, version)
     run = lab.run(preconditions=probes)
@@ -57,7 +57,7 @@ def test_waived_version_jump_rolls_out():
     lab.run(waive="minor-skip").succeeded()
 
 
-def test_minor_skip_committed_mid_rollout_stops_it_and_the_fix_needs_no_acknowledgement():
+def test_commit_that_skips_a_minor_version_stops_the_rollout_and_a_new_run_succeeds_once_it_is_fixed():
     lab = Probing()
     upgrade(lab, "v1.36.0")
     lab.on_ready("cp-4", lambda: lab.change("cp", version="v1.37.0"))
@@ -204,7 +204,7 @@ def test_start_and_before_machine_hooks_run_only_once_the_missing_template_exist
     assert (lab.order[:2], lab.calls[0].started >= 600) == ([(START, ""), (BEFORE, "w-1")], True)
 
 
-def test_before_machine_hook_waits_until_a_machine_template_deleted_during_the_soak_is_recreated():
+def test_next_before_machine_hook_waits_while_the_pools_machine_template_is_missing():
     lab = ProbingWithHooks("w", workers={"w": 2})
     lab.on_ready("w-3", lab.delete_template, "metal-1", delay=SOAK / 2)
     lab.at(1500, lambda: lab.create_template("metal-1"))
@@ -236,7 +236,7 @@ def test_approval_is_requested_only_once_the_template_exists():
     assert [each.text for each in lab.messages if each.at < 900 and "approve" in each.text] == []
 
 
-def test_template_deleted_just_before_approval_prevents_the_machines_removal():
+def test_no_machine_is_removed_if_its_infrastructure_template_is_deleted_just_before_the_approval():
     lab = Probing("w")
     lab.at(300, lambda: lab.delete_template("metal-1"))
     lab.at(301, lambda: lab.runs[-1].approve())

@@ -61,7 +61,7 @@ def stabilizing(seconds: float) -> Wait:
         ([SOAK], False, None, None),
     ],
 )
-def test_run_keeps_its_first_estimate_of_when_the_health_checks_will_be_stable(
+def test_estimated_time_at_which_health_checks_become_stable_is_not_revised_at_later_polls(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
@@ -78,20 +78,22 @@ def test_run_keeps_its_first_estimate_of_when_the_health_checks_will_be_stable(
         (Wait("window", "", until=after(6)), NOON, None),
     ],
 )
-def test_operator_alert_timer_starts_if_a_health_check_becomes_stable_later_than_first_expected(
+def test_countdown_to_alerting_an_operator_starts_if_a_health_check_takes_longer_than_expected_to_settle(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
     assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
 
 
-def test_soak_time_is_reported_as_running_late_only_if_the_machine_replacement_is_overdue() -> None:
+def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_overdue() -> None:
     assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
 
 
 @pytest.mark.parametrize(
     ("rule", "approved", "since"), [("approval", "a b", None), ("approval", "a", EARLIER), ("check", "a b", EARLIER)]
 )
-def test_granting_the_awaited_approval_resets_the_alert_timer(rule: str, approved: str, since: datetime | None) -> None:
+def test_approval_resets_the_timer_that_alerts_operators_to_a_long_blocked_rollout(
+    rule: str, approved: str, since: datetime | None
+) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))
     poll = make_poll(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
     assert held_since(poll, [STABILIZING], moving=False) == since
@@ -124,7 +126,9 @@ def test_operator_is_alerted_only_for_urgent_waits_or_after_55_minutes(
 
 
 @pytest.mark.parametrize(("minutes", "left"), [(None, None), (10, 45), (55, 1385), (1440, 1440), (1500, 1380)])
-def test_reminder_is_due_after_55_minutes_then_daily(minutes: int | None, left: int | None) -> None:
+def test_operator_is_reminded_of_a_blocked_rollout_after_55_minutes_and_then_daily(
+    minutes: int | None, left: int | None
+) -> None:
     assert next_reminder(held(minutes)) == (timedelta(minutes=left) if left else timedelta.max)
 
 

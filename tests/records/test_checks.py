@@ -46,7 +46,7 @@ NOT_SEEN = "this run did not see the check pass until w-1 failed"
     ("pools", "names"),
     [([CP_KEY], "all etcd typo"), ([WORKERS_KEY], "all disks typo"), ([CP_KEY, WORKERS_KEY], "all etcd disks typo")],
 )
-def test_pool_uses_its_own_checks_the_global_checks_and_any_check_with_an_unknown_pool_name(
+def test_pool_is_subject_to_its_own_checks_global_checks_and_checks_whose_pool_name_is_misspelled(
     pools: list[str], names: str
 ) -> None:
     keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
@@ -120,7 +120,7 @@ def test_check_may_be_skipped_for_a_broken_machine_only_if_it_was_passing_when_t
         (True, [W_2, W_3, hostless("w-4")], []),
     ],
 )
-def test_repair_skips_a_check_only_if_it_sets_skip_for_repair_and_all_other_machines_are_available(
+def test_broken_machine_may_bypass_a_check_only_with_skip_for_repair_and_all_other_machines_available(
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -128,7 +128,7 @@ def test_repair_skips_a_check_only_if_it_sets_skip_for_repair_and_all_other_mach
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
-def test_run_stores_in_api_server_time_when_each_check_that_a_repair_may_skip_was_last_passing() -> None:
+def test_last_passing_period_of_each_skip_for_repair_check_is_stored_using_the_api_servers_clock() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})

@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_removal_of_a_broken_or_dataless_machine_may_skip_the_pool_order_window_and_approval(
+def test_machine_that_is_broken_or_holds_no_data_may_skip_the_pool_order_and_the_window_and_approval(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -84,7 +84,7 @@ def test_removal_of_a_broken_or_dataless_machine_may_skip_the_pool_order_window_
         ("", Loss.BROKEN, 1, False),
     ],
 )
-def test_unfinished_worker_replacement_blocks_control_plane_if_either_pool_has_a_soak_time(
+def test_unfinished_worker_replacement_blocks_the_control_plane_if_one_of_the_two_pools_has_a_soak_time(
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
     poll = make_poll(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
@@ -98,7 +98,7 @@ def test_machines_with_a_node_or_a_host_may_hold_data() -> None:
 
 
 @pytest.mark.parametrize(("going", "budget", "until"), [("w-2", 1, [after(500)]), ("w-1", 2, [])])
-def test_soak_delays_the_next_removal_only_if_the_unavailability_budget_is_used_up(
+def test_soaking_machine_delays_the_next_removal_only_if_the_budget_allows_no_further_replacement(
     going: str, budget: int, until: list[Any]
 ) -> None:
     poll = soaking(max_concurrent_unavailable=budget)
@@ -106,13 +106,15 @@ def test_soak_delays_the_next_removal_only_if_the_unavailability_budget_is_used_
 
 
 @pytest.mark.parametrize(("node", "until"), [(Ready.TRUE, [after(500)]), (Ready.FALSE, [])])
-def test_soak_of_a_degraded_replacement_counts_from_when_its_node_became_ready(node: Ready, until: list[Any]) -> None:
+def test_soak_of_an_unavailable_new_machine_counts_from_when_its_node_became_ready(
+    node: Ready, until: list[Any]
+) -> None:
     successor = failed("w-1", 100, node_ready=node)
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], soak={"": "10m"})
     assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
 
 
-def test_failing_checks_are_listed_before_stabilizing_ones() -> None:
+def test_failing_checks_are_listed_before_checks_that_have_not_yet_passed_for_long_enough() -> None:
     poll = make_poll(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
     first, second = health_checks(poll, WORKER_POOL, removal(W_2))
     assert first == Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-2")
@@ -156,7 +158,7 @@ def test_health_check_must_pass_for_its_full_period_again_after_a_machine_leaves
     [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
     ids=["scale-up", "older than the run", "successor", "established"],
 )
-def test_check_must_pass_anew_after_a_machine_becomes_ready_unless_it_is_a_scale_up_of_another_pool(
+def test_check_must_pass_again_after_any_machine_becomes_ready_except_one_added_by_scaling_another_pool(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
@@ -190,7 +192,7 @@ def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_
         (Loss.DEGRADED, {}, ["check ceph does not pass"]),
     ],
 )
-def test_failing_check_is_ignored_only_to_replace_a_broken_machine_while_no_other_one_is_missing(
+def test_repair_of_a_broken_machine_may_skip_a_failing_check_only_if_no_other_machine_is_missing(
     loss: Loss, facts: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -198,7 +200,7 @@ def test_failing_check_is_ignored_only_to_replace_a_broken_machine_while_no_othe
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
-def test_override_or_revert_is_suggested_if_upgrade_is_deadlocked_by_missing_worker_and_failing_check() -> None:
+def test_run_suggests_an_override_or_revert_if_a_missing_worker_and_a_failing_check_deadlock_it() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
@@ -210,7 +212,7 @@ def test_override_or_revert_is_suggested_if_upgrade_is_deadlocked_by_missing_wor
 @pytest.mark.parametrize(
     ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
 )
-def test_failing_check_is_a_deadlock_only_if_it_holds_the_control_plane_while_a_worker_is_missing(
+def test_failing_check_is_a_deadlock_only_if_it_blocks_a_control_plane_upgrade_and_a_worker_is_missing(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
@@ -237,7 +239,7 @@ def test_failing_check_is_a_deadlock_only_if_it_holds_the_control_plane_while_a_
         ),
     ],
 )
-def test_run_counts_the_workers_that_cannot_be_created_or_replaced_until_the_control_plane_is_upgraded(
+def test_missing_or_failed_workers_count_as_irreplaceable_only_during_a_control_plane_upgrade(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)
@@ -259,7 +261,7 @@ def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
-def test_removal_of_a_new_machine_waits_for_pending_after_machine_hooks_only_if_its_node_is_ready(
+def test_new_machine_may_be_removed_despite_pending_after_machine_hooks_if_its_node_is_not_ready(
     node: Ready, count: int
 ) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]

@@ -39,11 +39,13 @@ def test_exempt_machine_deployment_and_its_machines_are_dropped_from_the_snapsho
     ("one", "enforce"),
     [(pool(WORKERS, strategy=SURGING), False), (pool(CP, strategy=SURGING), True), (WORKER_POOL, True)],
 )
-def test_nonzero_max_surge_is_flagged_only_for_workers_in_enforce_mode(one: Pool, enforce: bool) -> None:
+def test_pool_with_max_surge_is_not_marked_unsupported_in_watch_mode_or_if_it_is_the_control_plane(
+    one: Pool, enforce: bool
+) -> None:
     assert applied(snapshot(pools=(one,)), enforce=enforce).pools == (one,)
 
 
-def test_pool_is_flagged_with_both_its_invalid_max_surge_and_max_unavailable() -> None:
+def test_message_about_an_unsupported_rollout_strategy_names_both_max_surge_and_max_unavailable() -> None:
     control_plane, workers = applied(snapshot(pools=(CP_POOL, pool(WORKERS, strategy=SURGING)))).pools
     assert control_plane == CP_POOL
     assert workers.wrong_strategy.startswith("maxSurge is 1")

@@ -67,7 +67,9 @@ def test_machine_is_classified_as_stable_down_broken_or_degraded(
         (machine("w-1", has_host=False), False),
     ],
 )
-def test_only_a_worker_without_a_host_is_known_to_have_never_had_a_node(one: Machine, expected: bool) -> None:
+def test_machine_counts_as_never_having_had_a_node_only_if_it_is_a_worker_with_no_node_and_no_host(
+    one: Machine, expected: bool
+) -> None:
     assert health.never_had_a_node(one) is expected
 
 

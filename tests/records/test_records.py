@@ -126,7 +126,9 @@ def test_replacement_is_overdue_after_the_progress_timeout_plus_its_soak_check_o
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
-def test_replacement_is_overdue_only_if_the_new_machine_was_ready_and_its_pool_exists(changes: dict[str, Any]) -> None:
+def test_replacement_is_never_overdue_if_its_new_machine_is_missing_or_never_ready_or_its_pool_is_gone(
+    changes: dict[str, Any],
+) -> None:
     assert not has_overrun(make_poll(), replace(succeeded("w-0", "w-1"), **changes))
 
 
@@ -150,7 +152,7 @@ def test_soak_time_or_health_check_configured_for_one_pool_applies_only_to_that_
         ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
     ],
 )
-def test_unfinished_replacement_blocks_other_removals_except_in_cases_such_as_a_control_plane_repair(
+def test_unfinished_replacement_blocks_other_machine_removals_except_in_the_listed_cases(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
     poll = make_poll(*machines, records=[stored], **facts)
@@ -162,7 +164,7 @@ def test_unfinished_replacement_blocks_other_removals_except_in_cases_such_as_a_
 @pytest.mark.parametrize(
     ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
 )
-def test_replacement_waits_for_the_control_plane_if_its_new_worker_is_outdated_and_was_never_ready(
+def test_worker_replacement_waits_for_control_plane_upgrade_if_new_machine_is_outdated_and_never_ready(
     outdated: str, was_ready: bool, awaits: bool
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]

@@ -43,7 +43,9 @@ UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
-def test_machine_is_recorded_by_its_name_with_a_suffix_if_it_is_deleting_or_updating(one: Machine, entry: str) -> None:
+def test_entry_in_a_pools_stored_machine_list_gets_a_suffix_if_the_machine_is_deleting_or_updating(
+    one: Machine, entry: str
+) -> None:
     assert (entry_of(one), name_in(entry)) == (entry, one.name)
 
 
@@ -81,7 +83,7 @@ def test_run_keeps_tracking_the_replacements_of_a_deleted_pool_unless_it_is_exem
 
 
 @pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
-def test_size_of_a_control_plane_of_unsupported_kind_is_read_from_the_cluster_or_else_the_run_state(
+def test_unsupported_control_plane_gets_its_size_from_the_cluster_status_or_else_from_earlier_polls(
     reported: int | None, replicas: int
 ) -> None:
     poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
@@ -98,7 +100,7 @@ def test_size_of_a_control_plane_of_unsupported_kind_is_read_from_the_cluster_or
         (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
     ],
 )
-def test_new_machine_is_available_once_stable_or_once_ready_if_its_control_plane_is_unsupported(
+def test_new_machine_must_be_stable_to_count_as_available_but_ready_suffices_in_an_unsupported_pool(
     successor: Machine, expected: bool
 ) -> None:
     assert is_back(successor, make_poll()) is expected
@@ -164,20 +166,22 @@ def created(name: str, seconds: float) -> Machine:
         pytest.param([created("w-1", 10), created("cp-1", 60)], {"permits": [permit("w-0")]}, [], id="restored"),
     ],
 )
-def test_replacements_in_progress_are_inferred_from_machines_and_permits_if_no_machine_list_is_stored(
+def test_unfinished_replacements_are_inferred_from_live_objects_if_earlier_machines_were_not_recorded(
     machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert inferred_in(make_poll(*machines, **facts)) == expected
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_new_control_plane_machine_counts_as_a_replacement_if_older_workers_are_outdated(pools: Any) -> None:
+def test_recent_control_plane_machine_is_inferred_to_be_a_replacement_if_an_older_worker_is_outdated(
+    pools: Any,
+) -> None:
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
     assert inferred_in(poll, CP_KEY) == [successor("cp-1")]
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_new_machine_is_assumed_to_be_a_replacement_only_if_a_pool_later_in_the_order_is_outdated(
+def test_new_machine_is_inferred_to_be_a_replacement_only_if_an_outdated_pool_rolls_out_after_its_own(
     order: str, expected: list[Replacement]
 ) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))

@@ -49,7 +49,7 @@ def with_entry(**changes: Any) -> dict[str, Any]:
     return {"kind": "RolloutPermit", "metadata": metadata, "status": {"replacements": {"cp-1": MINIMAL | changes}}}
 
 
-def test_records_are_written_without_empty_fields() -> None:
+def test_replacement_records_are_written_to_the_rollout_permit_without_empty_fields() -> None:
     written = record_fields(RECORDS)
     assert written == STATUS
     assert type(written["replacements"]["cp-1"]["cause"]) is str
@@ -61,7 +61,7 @@ def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None
     assert parse_records({}) == Records()
 
 
-def test_unknown_cause_in_a_stored_replacement_record_is_read_as_the_value_inferred() -> None:
+def test_stored_replacement_record_with_an_unrecognized_cause_falls_back_to_the_cause_inferred() -> None:
     assert parse_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
 
 

@@ -98,7 +98,7 @@ def test_removing_or_updating_a_machine_creates_a_replacement_record_or_updates_
     assert only(make_poll(*machines, roster=BEFORE, **stored)) == expected
 
 
-def test_machine_whose_in_place_update_status_disappears_is_tracked_as_a_newly_replaced_machine() -> None:
+def test_machine_counts_as_a_new_replacement_if_it_was_updating_in_place_and_now_shows_no_update() -> None:
     record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
     assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
 
@@ -135,7 +135,7 @@ def test_scale_up_creates_no_replacement_record() -> None:
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
-def test_replacements_are_inferred_from_the_cluster_only_if_no_records_or_machine_names_are_stored(
+def test_replacement_is_inferred_from_a_missing_machine_only_if_none_is_already_recorded(
     stored: list[Replacement], name: str
 ) -> None:
     record = only(make_poll(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
@@ -186,7 +186,7 @@ def test_creation_time_and_host_assignment_decide_which_new_machine_replaces_a_r
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
-def test_in_a_pool_short_of_machines_a_new_one_counts_as_the_replacement_only_once_the_old_one_is_gone(
+def test_new_machine_that_may_fill_another_vacancy_is_not_paired_with_an_old_machine_still_deleting(
     leaving: list[Machine], successor: str
 ) -> None:
     poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
@@ -196,7 +196,7 @@ def test_in_a_pool_short_of_machines_a_new_one_counts_as_the_replacement_only_on
 @pytest.mark.parametrize(
     ("replicas", "scale_downs"), [(5, []), (4, ["w-9"]), (3, ["w-6", "w-9"]), (2, ["w-6", "w-7", "w-9"])]
 )
-def test_after_a_scale_down_the_new_machine_replaces_the_last_removed_and_the_first_stay_unreplaced(
+def test_when_a_pool_shrinks_mid_rollout_the_earliest_removed_machines_count_as_scaled_down(
     replicas: int, scale_downs: list[str]
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
@@ -212,7 +212,7 @@ def test_after_a_scale_down_the_new_machine_replaces_the_last_removed_and_the_fi
     ("stored", "leaving", "since"),
     [(DRAINING, [deleting("w-0")], None), (DRAINING, [], NOON), (vacant(), [], ago(7000))],
 )
-def test_waits_after_a_scale_down_are_timed_from_when_the_machine_is_gone(
+def test_soak_and_check_timers_after_a_scale_down_start_when_the_removed_machine_is_gone(
     stored: Replacement, leaving: list[Machine], since: Any
 ) -> None:
     poll = make_poll(*leaving, W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[stored])
@@ -234,7 +234,7 @@ def test_waits_after_a_scale_down_are_timed_from_when_the_machine_is_gone(
         (ready("w-1", 100), {"gone_at": None, "departed": "w-2"}, {}, None),
     ],
 )
-def test_soak_starts_once_successor_is_available_and_old_machine_is_gone(
+def test_soak_starts_once_the_new_machine_is_available_and_the_old_one_is_gone(
     successor: Machine, stored: dict[str, Any], facts: dict[str, Any], since: Any
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1", **stored)], **facts)
@@ -270,7 +270,7 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
-def test_new_machine_counts_as_never_ready_only_if_it_cannot_have_been_ready_between_polls(
+def test_new_machine_is_assumed_to_have_been_ready_unless_the_polls_rule_that_out(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
@@ -279,13 +279,13 @@ def test_new_machine_counts_as_never_ready_only_if_it_cannot_have_been_ready_bet
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_new_machine_loses_its_never_ready_mark_after_a_failed_poll_because_it_may_have_been_ready() -> None:
+def test_new_machine_is_no_longer_assumed_to_have_never_been_ready_after_a_poll_fails() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_never_ready_machines_exclude_one_that_is_no_replacement_or_that_was_ready_before(stored: Replacement) -> None:
+def test_only_a_replacement_machine_that_has_never_been_ready_is_tracked_as_never_ready(stored: Replacement) -> None:
     assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
@@ -298,7 +298,7 @@ def test_replacement_record_is_unchanged_while_the_new_machines_node_is_unreacha
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_timestamp_of_last_seeing_a_machine_never_ready_is_not_updated_while_its_node_is_unreachable(
+def test_poll_does_not_confirm_that_a_new_machine_is_still_not_ready_while_its_node_is_unreachable(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))
@@ -307,6 +307,6 @@ def test_timestamp_of_last_seeing_a_machine_never_ready_is_not_updated_while_its
     )
 
 
-def test_deleting_machine_is_not_recorded_as_gone_while_it_exists_as_an_orphan() -> None:
+def test_deleting_machine_that_has_lost_its_owner_is_not_recorded_as_gone_while_it_still_exists() -> None:
     orphan = replace(deleting("w-0", ago(8000)), pool="", foreign="has no owner")
     assert only(make_poll(orphan, W_2, W_3, records=[DRAINING])).gone_at is None

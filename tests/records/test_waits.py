@@ -39,7 +39,7 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_health_of_a_machine_decides_whether_its_removal_waits_for_soak_checks_and_approval(
+def test_which_delays_apply_before_removing_a_machine_depends_on_how_healthy_it_is(
     loss: Loss, stored: list[object], rules: str
 ) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'

@@ -95,7 +95,7 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 
 
 @pytest.mark.parametrize(("minutes", "since"), [(5, -600), (5.1, 0)])
-def test_timer_for_an_unreachable_machine_restarts_after_over_five_minutes_without_a_query(
+def test_time_that_a_machine_has_been_unreachable_is_reset_if_it_was_not_queried_for_over_five_minutes(
     minutes: float, since: float
 ) -> None:
     before = memory(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
@@ -125,7 +125,9 @@ PROOFS = {
 
 
 @pytest.mark.parametrize("case", PROOFS)
-def test_delete_is_confirmed_once_the_machine_goes_and_reboot_fails_if_it_stays_unreachable(case: str) -> None:
+def test_deletion_counts_as_done_once_it_has_begun_and_a_reboot_as_failed_if_the_machine_never_returns(
+    case: str,
+) -> None:
     done, machines, silent, state = PROOFS[case]
     seen = make_poll(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
     assert proof_of(done, seen, Round(NOON, {}, {})) is state
@@ -137,7 +139,7 @@ def test_reboot_is_unproven_if_machine_has_not_rebooted_after_five_minutes(minut
     assert proof_of(act(minutes=minutes), make_poll(snapshot(STUCK)), answers) is state
 
 
-def test_justification_of_remediation_names_time_stuck_boot_time_peers_and_resource_version() -> None:
+def test_justification_of_a_reboot_or_delete_includes_how_long_the_machine_was_stuck_and_other_evidence() -> None:
     seen = make_poll(snapshot(STUCK, machine("w-2"), machine("w-3")))
     told = {
         STUCK.uid: answer("node-w-1"),
@@ -177,7 +179,7 @@ def advised(*acts: RemediationRecord, **told: object) -> tuple[str, bool]:
     return "; ".join(map(str, found.findings)), found.exhausted
 
 
-def test_unconfirmed_remediation_action_is_waited_for() -> None:
+def test_run_waits_for_confirmation_that_a_remediation_action_took_effect() -> None:
     assert advised(act()) == (f"{act()}: waiting for confirmation [act]", False)
 
 

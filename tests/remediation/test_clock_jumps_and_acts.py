@@ -96,7 +96,9 @@ def test_remediation_requires_poll_and_talos_responses_to_be_at_most_ten_seconds
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
-def test_snapshot_is_too_old_for_remediation_after_the_api_server_clock_jumps_forward(jump: timedelta) -> None:
+def test_polled_cluster_state_is_too_old_for_remediation_after_the_api_server_clock_jumps_forward(
+    jump: timedelta,
+) -> None:
     """Check that a forward jump of the API server's clock expires the observed data, because the pod's own clock may
     have stopped while its host was frozen.
     """
@@ -131,6 +133,6 @@ def test_clock_jump_does_not_shorten_wait_for_lease_takeover(jump: timedelta) ->
     assert new.held
 
 
-def test_constant_clock_skew_does_not_expire_the_data_for_a_remediation_decision() -> None:
+def test_constant_clock_skew_does_not_make_fresh_data_look_too_old_for_remediation() -> None:
     ahead = timedelta(hours=1)
     assert not too_old(replace(snapshot(), server_ahead=ahead), Round(after(0), {}, {}), after(1), ahead)

@@ -92,7 +92,7 @@ def test_a_machine_that_loses_its_addresses_after_its_reboot_is_not_deleted() ->
     assert (bench.reboots, bench.deletes) == (1, 0), bench.text
 
 
-def test_machine_is_rebooted_once_its_addresses_return() -> None:
+def test_stuck_machine_is_rebooted_once_its_status_lists_ip_addresses_again() -> None:
     bench = stuck("workers", lambda now: [] if now < 30 else None, 30)
     assert bench.run().exit is Exit.DONE
     assert (bench.reboots, bench.deletes) == (1, 0), bench.text
@@ -148,7 +148,7 @@ def test_stuck_machine_is_not_deleted_if_it_loses_its_address_just_after_the_las
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_time_without_credential_does_not_count_as_unreachable() -> None:
+def test_time_without_a_talos_credential_does_not_count_toward_how_long_a_machine_was_unreachable() -> None:
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=False)
     unreachable(bench, NEW["workers"])
@@ -161,7 +161,7 @@ def test_time_without_credential_does_not_count_as_unreachable() -> None:
     assert all(minute >= 27 for minute in minutes), bench.text
 
 
-def test_time_without_running_pod_does_not_count_as_unreachable() -> None:
+def test_at_most_five_minutes_without_a_workflow_pod_count_toward_a_machines_time_unreachable() -> None:
     """Check that at most five minutes of a gap with no running pod (minute 20 to 60) count towards a machine's time
     unreachable.
     """

@@ -97,12 +97,12 @@ def test_violation_message_names_action_and_machine() -> None:
     assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate S-6")
 
 
-def test_remediating_in_a_recreated_cluster_of_the_same_name_violates_safety_invariant_s6() -> None:
+def test_remediation_violates_a_safety_invariant_if_the_cluster_was_recreated_under_the_same_name() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
-def test_remediation_violates_an_invariant_if_it_is_disabled_hits_its_own_node_or_has_no_reason() -> None:
+def test_invariants_reject_an_action_that_is_disabled_targets_the_pods_own_node_or_has_no_stated_reason() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
     assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
@@ -167,7 +167,7 @@ def seen(*listed: int, learner: int = 0, own: tuple[int, int] = (101, 102)) -> S
     ],
     ids=["the target votes", "the target has left"],
 )
-def test_two_of_three_votes_and_two_of_two_are_a_quorum(facts: Stuck) -> None:
+def test_etcd_quorum_invariant_holds_with_two_healthy_voters_out_of_three_or_out_of_two(facts: Stuck) -> None:
     assert broken(facts) == set()
 
 
@@ -198,7 +198,7 @@ def test_quorum_invariant_is_violated_by_a_stale_or_learner_or_unreachable_etcd_
     assert broken(facts) == {"S-2"}
 
 
-def test_five_member_etcd_allows_remediation_unless_unknown_sixth_member_is_listed() -> None:
+def test_remediation_in_a_control_plane_of_five_is_forbidden_if_etcd_lists_an_unknown_sixth_member() -> None:
     """Check that an unidentified sixth etcd member blocks remediation in a control plane of five, although four of six
     votes are a majority.
     """

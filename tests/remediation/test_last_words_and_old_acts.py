@@ -78,7 +78,7 @@ def test_writing_the_runs_result_to_the_lease_is_retried_until_it_succeeds(secon
 
 
 @pytest.mark.thorough
-def test_step_gives_up_storing_outcome_after_two_minutes_and_report_step_stores_it() -> None:
+def test_report_step_stores_the_run_result_if_the_rollout_step_failed_to_store_it_for_two_minutes() -> None:
     bench, ending = breached(600)
     world = bench.simulation
     assert ending.exit is Exit.REFUSED, "the verdict stays what it was"
@@ -172,7 +172,9 @@ def test_old_remediation_record_is_pruned_once_machine_is_gone() -> None:
     ],
     ids=["one-look", "two-looks", "three-in-20-s", "two-in-80-s", "seen-in-between", "first-look", "there"],
 )
-def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: dict[float, bool]) -> None:
+def test_remediation_record_is_kept_if_its_machine_is_missing_for_only_a_few_polls_or_seconds(
+    seen: dict[float, bool],
+) -> None:
     """Check that a remediation record is kept if its machine is missing for fewer than 3 polls or under 30 s, as when
     its cluster-name label is edited and restored.
     """
@@ -190,7 +192,7 @@ def test_remediation_record_is_kept_while_machine_is_only_briefly_absent(seen: d
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_remediation_record_is_kept_if_it_is_recent_or_unconfirmed_or_if_its_pool_has_not_changed(
+def test_remediation_record_is_kept_if_under_a_day_old_or_unconfirmed_or_if_the_pool_spec_is_unchanged(
     act: RemediationRecord,
 ) -> None:
     assert kept(act, AWAY)
@@ -223,6 +225,6 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
     assert uid not in world.reboots or not world.reboots[uid]
 
 
-def test_step_without_a_lease_adds_no_remediation_summary_or_warning_to_its_status_message() -> None:
+def test_status_message_gets_no_remediation_summary_or_warning_if_the_cluster_has_no_lease() -> None:
     session, poll = NoLease(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
     assert session.summary_of_acts() == session.finish(poll, Result(Exit.DONE, "done")) == ""

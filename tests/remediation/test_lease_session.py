@@ -144,7 +144,7 @@ def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout(
     [(UID, None, True), (UID, 3, False), (UID, 0, False), ("uid-2", 3, True)],
     ids=["it did not say", "it was refused", "it was done", "another run's"],
 )
-def test_retried_run_starts_with_fresh_state_if_it_had_already_stored_its_result(
+def test_argo_retry_of_a_run_that_had_already_ended_starts_with_fresh_run_state(
     run: str, exit: int | None, goes_on: bool
 ) -> None:
     """Check that the run state is reset after `argo retry` of a step that had already ended."""
@@ -165,7 +165,7 @@ def test_run_state_is_discarded_when_lease_has_no_renew_time() -> None:
     assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now(), forgetful=True)
 
 
-def test_only_first_pod_creates_lease() -> None:
+def test_later_pod_of_a_run_does_not_recreate_a_deleted_lease() -> None:
     bench = Bench()
     bench.again()
     later = Pod(bench)
@@ -247,7 +247,7 @@ def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     assert pod.session.summary_of_acts() == f"; this run did: {mine}, {acts[2]}"
 
 
-def test_lease_renewals_do_not_speed_up_dropping_the_remediation_record_of_a_deleted_machine() -> None:
+def test_remediation_record_of_a_deleted_machine_is_dropped_after_three_polls_not_three_lease_renewals() -> None:
     """Check that Lease renewals do not count towards the three polls over 30 s for which a machine must be absent
     before its remediation record is pruned.
     """
@@ -294,7 +294,7 @@ SILENT = "it did not say how it ended"
     ],
     ids=["last step", "first of two", "there are no workers", "refused at once", "timed out"],
 )
-def test_outcome_is_stored_by_last_step_or_first_failed_step(
+def test_run_result_is_written_to_the_lease_by_the_last_step_or_by_the_first_step_that_fails(
     step: Scope, exit: Exit, pools: tuple[Any, ...], stored: tuple[int | None, str]
 ) -> None:
     assert finished(Pod(step=step), exit, *pools) == ("", *stored)
@@ -369,14 +369,14 @@ def test_lease_release_is_not_retried_on_permanent_error() -> None:
     assert pod.world.engine.seconds == began
 
 
-def test_forbidden_lease_release_is_not_reported() -> None:
+def test_report_step_adds_no_error_message_if_it_lacks_permission_to_release_the_lease() -> None:
     pod, _ = first_pod()
     pod.error = failing(Forbidden("may not get leases"), 10, pod.world.engine.seconds)
     assert ended(pod) == "", "the Cluster does not exist, say: what the run itself said is enough"
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_report_step_truncates_the_message_in_the_lease_and_stores_no_exit_code_for_an_internal_error(
+def test_report_step_stores_a_truncated_message_and_the_exit_code_except_after_an_internal_error(
     exit: Exit, kept: int | None
 ) -> None:
     pod, _ = first_pod()
@@ -389,7 +389,7 @@ def test_report_step_truncates_the_message_in_the_lease_and_stores_no_exit_code_
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_run_that_fails_because_replicas_changed_blocks_the_next_only_if_too_many_machines_were_down(
+def test_run_that_fails_on_a_replica_change_blocks_the_next_run_only_if_too_many_machines_were_down(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
     """Check that a run that failed because `replicas` changed records no pool generations, so the next run needs no
@@ -415,7 +415,7 @@ def test_lease_deleted_before_pod_acquires_it_is_not_recreated() -> None:
     assert pod.world.find("Lease", LEASE_NAME) is None
 
 
-def test_lease_keeps_the_record_of_an_earlier_failed_run_if_that_run_rolled_out_other_pools() -> None:
+def test_new_run_does_not_erase_an_earlier_runs_failure_in_other_pools_from_the_lease() -> None:
     pod, memory = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
     pod.session.fence.write(LeaseState(outcome=bad))

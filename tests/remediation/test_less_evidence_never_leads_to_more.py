@@ -227,7 +227,7 @@ def test_missing_health_data_blocks_only_the_reboots_and_deletes_that_need_that_
     names=st.lists(st.sampled_from(sorted({**LESS, **OTHER})), max_size=3),
     less=st.sampled_from(sorted(LESS)),
 )
-def test_removing_an_observation_never_leads_to_a_more_severe_remediation_action(
+def test_knowing_less_about_the_cluster_never_leads_to_a_more_severe_remediation_action(
     kind: tuple[Scope, Action], names: list[str], less: str
 ) -> None:
     world = changed(WELL[kind], names)
@@ -238,7 +238,7 @@ def test_removing_an_observation_never_leads_to_a_more_severe_remediation_action
 @pytest.mark.thorough
 @QUICK
 @given(kind=KINDS, names=st.lists(st.sampled_from(sorted({**LESS, **OTHER})), max_size=3))
-def test_invariants_checked_before_a_reboot_or_delete_accept_whatever_the_remediation_rules_allow(
+def test_every_action_that_the_remediation_rules_allow_also_passes_the_final_safety_invariants(
     kind: tuple[Scope, Action], names: list[str]
 ) -> None:
     """Check that the final safety invariants allow every action that the remediation rules allow, given a nonzero
@@ -257,7 +257,7 @@ def test_invariants_checked_before_a_reboot_or_delete_accept_whatever_the_remedi
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
-def test_safety_invariants_checked_just_before_an_action_hold_whenever_the_remediation_rules_allow_it(
+def test_action_that_the_remediation_rules_allow_also_passes_the_final_safety_check(
     scope: Scope, allowed: int, action: Action
 ) -> None:
     """Check that the safety invariants agree with the rules on the poll just before the call, which is not yet part of

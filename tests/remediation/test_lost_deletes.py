@@ -63,7 +63,7 @@ def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
 
 
 @pytest.mark.thorough
-def test_machine_delete_is_not_retried_even_if_the_api_server_refused_it() -> None:
+def test_machine_delete_that_the_api_server_refused_is_not_sent_again() -> None:
     """Check that a delete, once sent, counts as the machine's only one, even if the API server refuses it (S-5)."""
     bench = hanging()
     door = Lossy(bench, Conflict("the resourceVersion in the precondition"), done=False)
@@ -73,7 +73,7 @@ def test_machine_delete_is_not_retried_even_if_the_api_server_refused_it() -> No
 
 
 @pytest.mark.thorough
-def test_remediation_is_postponed_but_not_forfeited_if_the_machine_changed_since_the_last_poll() -> None:
+def test_remediation_is_postponed_and_performed_later_if_the_machine_changed_since_the_last_poll() -> None:
     """Check that a Machine change noticed just before the call defers the remediation action, which is evaluated again
     and then performed (F-A11).
     """

@@ -41,7 +41,7 @@ def at_the_look(scope: Scope, action: Action, number: int, **changes: object) ->
 
 @EACH
 @IN_SCOPE
-def test_remediation_proceeds_when_all_peers_are_healthy(scope: Scope, action: Action) -> None:
+def test_stuck_machine_is_remediated_when_the_other_machines_are_healthy(scope: Scope, action: Action) -> None:
     well = stuck(scope, action)
     order = well.order()
     assert order is not None
@@ -54,7 +54,7 @@ def test_remediation_proceeds_when_all_peers_are_healthy(scope: Scope, action: A
 @IN_SCOPE
 @pytest.mark.parametrize("number", [1, 2])
 @pytest.mark.parametrize("changes", UNSEEN.values(), ids=UNSEEN)
-def test_peer_not_confirmed_healthy_blocks_remediation(
+def test_remediation_is_blocked_if_another_machine_cannot_be_confirmed_healthy(
     changes: dict[str, object], number: int, scope: Scope, action: Action
 ) -> None:
     """Check that both the remediation rules and the final safety check block the action when a peer is not confirmed
@@ -107,7 +107,7 @@ def test_remediation_is_blocked_while_another_machine_of_the_pool_is_missing_or_
     ],
 )
 @pytest.mark.parametrize("changes", [{"ready": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
-def test_down_control_plane_always_blocks_remediation_but_a_down_worker_only_with_a_shared_budget(
+def test_control_plane_machine_down_blocks_worker_remediation_but_the_reverse_needs_a_shared_budget(
     changes: dict[str, object], scope: Scope, budget: BudgetScope, forbids: bool, action: Action
 ) -> None:
     """Check when an unavailable machine in the other scope blocks remediation.

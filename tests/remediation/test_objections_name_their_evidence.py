@@ -130,7 +130,7 @@ def test_message_that_forbids_remediation_names_the_rule_the_object_and_what_was
 
 
 @pytest.mark.parametrize("count", [2, 4])
-def test_objection_reports_machine_count_that_differs_from_replicas(count: int) -> None:
+def test_reason_for_withholding_remediation_gives_the_machine_count_if_it_differs_from_the_replicas(count: int) -> None:
     """Check that the reason for withholding remediation gives the machine count when there is one machine too few or
     too many.
     """
@@ -140,7 +140,7 @@ def test_objection_reports_machine_count_that_differs_from_replicas(count: int) 
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_remediation_is_withheld_and_names_the_rule_if_the_runs_observations_are_unreliable() -> None:
+def test_unreliable_observations_block_remediation_and_the_reason_names_the_matching_rule() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}

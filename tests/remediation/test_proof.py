@@ -90,7 +90,7 @@ def test_unreachable_workload_api_blocks_remediation(seen: Ready) -> None:
     assert rules(poll) == {"R-sight"}
 
 
-def test_no_delete_while_the_infrastructure_is_missing() -> None:
+def test_stuck_machine_may_not_be_deleted_while_its_infrastructure_is_not_ready() -> None:
     poll = snapshot(replace(STUCK, infrastructure_ready=False), *OTHERS)
     assert rules(poll, Action.DELETE) == {"R-infrastructure"}
     assert rules(poll) == set()

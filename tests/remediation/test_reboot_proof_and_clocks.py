@@ -105,7 +105,7 @@ def test_reboot_is_not_confirmed_by_another_freshly_booted_host_at_the_machines_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("step", [1, -1, 3_600, 3 * 86_400])
-def test_a_reboot_that_never_happened_is_never_followed_by_a_delete(step: int) -> None:
+def test_machine_that_ignored_the_reboot_is_not_deleted_even_if_its_reported_boot_time_shifts(step: int) -> None:
     bench = Bench(parameters={"stuckAfter": "10m"}).roll()
     world, name = bench.simulation, f"{WORKERS}-4"
     hang_at_birth(bench, name, heals=False)

@@ -140,7 +140,7 @@ def test_talos_admin_credential_is_used_for_remediation_when_allow_talos_admin_i
 
 
 @pytest.mark.thorough
-def test_missing_talos_credential_falls_back_to_watch_mode_and_logs_it() -> None:
+def test_run_without_a_talos_credential_reboots_nothing_and_logs_why_it_only_monitors() -> None:
     from guards.talos.ports import NoCredential
 
     bench = Bench().roll()
@@ -163,7 +163,7 @@ def test_step_needs_no_talos_client_when_remediation_is_off() -> None:
     assert "waits for workers" in bench.text
 
 
-def test_missing_delete_permission_fails_step_unless_reboot_only() -> None:
+def test_step_fails_without_permission_to_delete_machines_unless_remediation_is_limited_to_reboots() -> None:
     bench = Bench(simulation=Simulation(seed=7)).roll()
     ending = bench.run()
     assert ending.exit is Exit.FORBIDDEN

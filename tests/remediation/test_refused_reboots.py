@@ -91,7 +91,9 @@ def test_retry_limit_and_delay_for_reboots_that_talos_refused_survive_pod_restar
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", [RebootFault.LOST_BEFORE, RebootFault.IGNORED])
-def test_lost_or_ignored_reboot_counts_and_is_not_repeated(fault: RebootFault) -> None:
+def test_lost_or_ignored_reboot_request_counts_against_max_remediations_and_is_not_sent_again(
+    fault: RebootFault,
+) -> None:
     bench, requests = refusing(maxRemediations="1")
     world = bench.simulation
     inner = bench.talos.reboot
@@ -121,7 +123,7 @@ def test_every_action_counts_against_the_remediation_budget_unless_it_was_refuse
     assert bool(spent(LeaseState(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
 
 
-def test_repeated_refusals_for_one_machine_are_all_persisted() -> None:
+def test_every_reboot_that_talos_refused_for_the_same_machine_is_kept_in_the_lease() -> None:
     ledger = LeaseState(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
     kept = {key: value for key, value in annotations(ledger).items() if value is not None}
     again = lease_state_of({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})

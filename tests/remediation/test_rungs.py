@@ -132,7 +132,7 @@ def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs(
         assert isinstance(found, expected)
 
 
-def test_machine_without_a_node_accepts_a_talos_response_unless_the_hostname_is_another_machines() -> None:
+def test_talos_response_is_attributed_to_a_machine_without_a_node_unless_it_names_another_machine() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -154,7 +154,7 @@ def test_responding_machine_is_rebooted_with_its_reported_boot_time() -> None:
     assert found == Rung(Action.REBOOT, "", 42)
 
 
-def test_stuck_timer_counts_from_the_machines_latest_progress_failure_or_remediation() -> None:
+def test_machine_counts_as_stuck_since_it_last_made_progress_or_went_down_or_was_remediated() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
@@ -186,7 +186,7 @@ def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -
 
 
 @pytest.mark.parametrize(("budget", "rule"), [("9", "R-ladder"), ("1", "R-budget")])
-def test_machine_that_was_down_before_the_run_does_not_fail_it_while_the_rollout_progresses(
+def test_machine_that_was_already_down_does_not_fail_the_run_while_the_rollout_makes_progress(
     budget: str, rule: str
 ) -> None:
     target = down("w-1")

@@ -122,7 +122,7 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
 
 
 @pytest.mark.parametrize("others", [OTHERS, ()], ids=["all-are-silent", "nobody-else-was-asked"])
-def test_stuck_machine_does_not_count_as_unreachable_while_no_other_machine_answers_either(
+def test_time_in_which_no_machine_answers_does_not_count_as_the_stuck_machine_being_unreachable(
     others: tuple[Machine, ...],
 ) -> None:
     """Check that an hour in which no machine answered does not count as the stuck machine being unreachable.
@@ -156,7 +156,7 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
 
 
 @pytest.mark.parametrize("stage", ["installing", "running"])
-def test_stuck_machine_may_still_recover_if_talos_stage_is_installing_but_not_if_running(stage: str) -> None:
+def test_machine_counts_as_still_starting_in_talos_stage_installing_but_not_in_stage_running(stage: str) -> None:
     poll = Poll(snapshot(STUCK, *OTHERS), RunState(started_at=NOON), parameters())
     answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
     assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers)) is (stage == "installing")

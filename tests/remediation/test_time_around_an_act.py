@@ -28,7 +28,7 @@ def test_slow_talos_connection_does_not_defer_reboot() -> None:
     assert bench.reboots == 1
 
 
-def test_remediation_restarts_progress_timeout_and_persists_it() -> None:
+def test_reboot_restarts_the_progress_timeout_and_the_restart_is_stored_in_the_lease() -> None:
     bench = bench_of("workers", heals=False)
     bench.parameters["workersTimeout"] = "4m"
     world = bench.simulation
@@ -54,7 +54,7 @@ def test_remediation_restarts_progress_timeout_and_persists_it() -> None:
     assert f"our reboot of {STUCK}" in kept[0], "with the outcome of the act: the pod may be gone a moment later"
 
 
-def test_time_during_which_the_step_was_frozen_does_not_shorten_the_wait_before_deleting_a_machine() -> None:
+def test_time_in_which_the_step_process_was_frozen_does_not_count_towards_the_wait_before_a_delete() -> None:
     """Check that ten minutes in which the process is frozen, between its decision and the final Talos queries, do not
     count as time unreachable (F-C4).
     """

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.thorough
 
 
 @pytest.mark.parametrize(("pool", "error"), [("w", Conflict), ("cp", Unreachable)])
-def test_new_machine_that_was_ready_between_runs_waits_for_checks_even_if_a_permit_write_fails(pool, error):
+def test_new_machine_that_was_once_ready_is_not_removed_while_a_check_fails_even_after_a_write_error(pool, error):
     lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
     lab.check(lambda: healthy[0])
     lab.plan(successor, ready=60)
@@ -63,7 +63,7 @@ def test_worker_added_between_runs_is_not_mistaken_for_the_replacement_of_a_scal
     assert lab.granted_at("cp-1") - gone[0] >= 200
 
 
-def test_scale_up_machine_that_is_ready_first_is_not_mistaken_for_the_slower_replacement():
+def test_machine_added_by_a_scale_up_is_not_mistaken_for_a_replacement_that_starts_more_slowly():
     lab = Lab("w")
     lab.plan("w-4", provision=100, boot=250)
     lab.once(lambda: lab.machine("w-4"), lambda: lab.after(5, lab.scale, "w", 4))
@@ -97,7 +97,7 @@ def test_replacement_created_between_runs_still_soaks_after_a_restore_from_backu
 
 
 @pytest.mark.parametrize(("pool", "fault"), [("cp", faults.not_ready), ("w", faults.pressure)])
-def test_new_machine_that_is_reverted_and_then_becomes_unavailable_is_not_removed_during_its_soak(pool, fault):
+def test_new_machine_that_fails_during_its_soak_is_not_removed_even_if_its_commit_was_reverted(pool, fault):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
     lab.stop_run()

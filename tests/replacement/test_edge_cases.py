@@ -25,7 +25,9 @@ def blip(lab, name, seconds=10):
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
 )
-def test_failed_new_machine_is_not_removed_while_a_check_fails_if_it_was_in_service_between_runs(pool, how, node_seen):
+def test_failing_check_blocks_removing_a_failed_new_machine_that_served_workloads_between_two_runs(
+    pool, how, node_seen
+):
     lab, new = Lab(), f"{pool}-4"
     lab.change(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
     lab.advance(3)
@@ -57,7 +59,7 @@ def test_failed_new_machine_is_not_removed_while_a_check_fails_if_it_was_in_serv
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_checks_still_block_removing_a_failed_new_machine_that_may_have_been_ready_during_an_api_outage(pool, seconds):
+def test_failing_check_blocks_removing_a_new_machine_that_may_have_been_ready_unseen_in_an_api_outage(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -72,7 +74,7 @@ def test_checks_still_block_removing_a_failed_new_machine_that_may_have_been_rea
     assert new not in lab.permitted
 
 
-def test_health_check_must_be_stable_again_after_a_new_machine_in_another_pool_reboots():
+def test_reboot_of_a_new_machine_in_another_pool_restarts_the_health_checks_stable_period():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
     nudge = lab.nudge
@@ -88,7 +90,7 @@ def test_health_check_must_be_stable_again_after_a_new_machine_in_another_pool_r
     assert lab.removed == ["a-1"]
 
 
-def test_with_a_health_check_the_control_plane_waits_for_workers_that_roll_out_under_an_override():
+def test_control_plane_with_a_health_check_waits_for_workers_for_which_an_operator_opened_the_gate():
     lab = Lab("w")
     lab.back_off()
     lab.commit("cp")
@@ -101,7 +103,7 @@ def test_with_a_health_check_the_control_plane_waits_for_workers_that_roll_out_u
 
 
 @pytest.mark.parametrize("trouble", ["member missing", "etcd down"])
-def test_degraded_worker_gets_no_permit_while_control_plane_lacks_a_member_or_etcd_is_down(trouble):
+def test_worker_under_node_pressure_gets_no_permit_while_an_etcd_member_is_missing_or_down(trouble):
     lab = Lab("w", provider="talos-community")
     if trouble == "etcd down":
         etcd_faults.stop_etcd(lab, "cp-2")
@@ -158,7 +160,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_upgrade_reports_a_deadlock_if_a_degraded_worker_uses_up_the_budget_shared_by_all_pools():
+def test_run_reports_a_deadlock_if_a_worker_under_node_pressure_uses_up_the_cluster_wide_budget():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -186,7 +188,7 @@ def test_no_alert_when_a_storage_rebuild_ends_after_the_maintenance_window_has_c
     assert (lab.urgent, alert) == ([], [False])
 
 
-def test_surplus_machine_in_an_on_delete_pool_holds_no_other_pool():
+def test_surplus_machine_in_a_pool_with_the_on_delete_strategy_does_not_block_other_pools():
     lab = Lab(workers={"a": 2, "b": 2})
     lab.change("b", config="x", max_surge=1, max_unavailable=0)
     lab.advance(HOUR)
@@ -197,7 +199,7 @@ def test_surplus_machine_in_an_on_delete_pool_holds_no_other_pool():
     assert lab.removed == ["a-1", "a-2"], run.sentence
 
 
-def test_skip_for_repair_works_with_unsupported_control_plane():
+def test_broken_worker_bypasses_a_skip_for_repair_check_even_if_the_control_plane_kind_is_unsupported():
     lab = OtherControlPlane("w")
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.not_ready(lab, "w-2"))
@@ -206,7 +208,7 @@ def test_skip_for_repair_works_with_unsupported_control_plane():
 
 
 @pytest.mark.thorough
-def test_run_whose_soak_keeps_restarting_releases_its_place_in_the_fleet_queue():
+def test_run_gives_up_its_place_in_the_fleet_queue_if_a_flapping_machine_keeps_restarting_the_soak():
     lab = Lab("w")
     run = queued(lab, workersTimeout="10m", **canary(soak="30m"))
     lab.on_ready("w-4", every, lab, 1200, lambda: blip(lab, "w-4"), delay=100)
@@ -214,7 +216,7 @@ def test_run_whose_soak_keeps_restarting_releases_its_place_in_the_fleet_queue()
     assert run.suspensions
 
 
-def test_run_suggests_raising_replicas_if_an_earlier_max_surge_left_an_extra_provisioned_machine():
+def test_run_suggests_raising_replicas_if_an_extra_machine_remains_after_max_surge_is_set_to_zero():
     lab = Lab()
     lab.servers.add("w")
     lab.change("w", config="x", max_surge=1, max_unavailable=0)

@@ -39,13 +39,13 @@ def with_unregistered_worker(*changed: str) -> Lab:
 
 
 @each_hold
-def test_worker_without_host_is_removed_despite_check_window_or_approval(hold):
+def test_worker_without_a_host_is_removed_without_waiting_for_a_health_check_a_window_or_an_approval(hold):
     lab = with_hostless_worker()
     lab.run(100, **held(lab, hold))
     assert (lab.permitted, lab.removed) == (["w-4"], ["w-4"])
 
 
-def test_worker_without_a_host_gets_a_permit_while_another_replacement_is_unfinished():
+def test_worker_that_never_got_a_host_may_be_removed_while_another_replacement_is_unfinished():
     lab = with_hostless_worker("cp")
     lab.nudges = False
     lab.check(lambda: False)
@@ -54,7 +54,7 @@ def test_worker_without_a_host_gets_a_permit_while_another_replacement_is_unfini
     assert lab.permitted == ["w-4"]
 
 
-def test_no_permit_to_remove_a_worker_without_a_host_if_the_controller_would_pick_a_healthy_one():
+def test_worker_without_a_host_gets_no_permit_if_the_controller_would_delete_a_healthy_worker_instead():
     lab = with_hostless_worker()
     faults.annotate(lab, "w-2", DELETE_MACHINE)
     lab.run(100, **held(lab, "check"))
@@ -69,7 +69,7 @@ def test_worker_with_host_but_no_node_waits_for_check_window_and_approval(hold):
     assert lab.grants == []
 
 
-def test_worker_with_a_host_but_no_node_is_replaced_first_once_repair_after_has_elapsed():
+def test_worker_that_has_a_host_but_never_got_a_node_is_replaced_first_after_the_repair_after_timeout():
     lab = with_unregistered_worker()
     lab.check()
     lab.run(280, until=lambda: lab.grants)
@@ -87,7 +87,7 @@ def test_removing_a_worker_that_lost_its_node_ref_still_needs_passing_checks_a_w
     assert lab.grants == []
 
 
-def test_failing_check_blocks_removal_of_a_worker_whose_status_was_lost_in_a_backup_restore():
+def test_failing_check_still_blocks_removing_a_worker_that_has_an_empty_status_after_a_backup_restore():
     """Check that a restored worker with an empty status waits for a failing health check.
 
     Only `spec.providerID` shows that it has a host.
@@ -115,7 +115,7 @@ def test_removing_a_control_plane_machine_without_a_node_still_waits_for_health_
     assert lab.grants == []
 
 
-def test_control_plane_machine_without_host_waits_for_failing_check():
+def test_failing_check_blocks_the_removal_of_a_control_plane_machine_even_if_it_never_got_a_host():
     lab = Lab(control_planes=4, provider="talos-community")
     lab.change("cp", replicas=5)
     lab.advance(60)

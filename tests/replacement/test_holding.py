@@ -58,7 +58,7 @@ def test_workers_wait_for_the_soak_or_check_of_a_control_plane_replacement(wait)
 
 
 @pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
-def test_control_plane_waits_for_a_draining_worker_only_with_a_shared_budget_if_no_soak_or_check_is_set(
+def test_without_soak_or_checks_control_plane_waits_for_a_draining_worker_only_if_they_share_a_budget(
     budget_scope, overlaps
 ):
     lab = Lab("w")
@@ -69,7 +69,7 @@ def test_control_plane_waits_for_a_draining_worker_only_with_a_shared_budget_if_
     assert (lab.machine("w-1") is not None) is overlaps
 
 
-def test_control_plane_and_workers_roll_out_together_if_only_an_unchanged_pool_has_a_soak_time():
+def test_soak_time_of_an_unchanged_pool_does_not_stop_control_plane_and_workers_rolling_out_together():
     lab = Lab("a", workers={"a": 2, "b": 1})
     lab.plan("a-1", drain=100)
     lab.on_removal("a-1", lab.after, 10, lab.commit, "cp")
@@ -105,7 +105,7 @@ def test_failing_check_blocks_the_second_permit_even_if_two_machines_may_be_down
     assert lab.permitted == ["w-1"]
 
 
-def test_control_plane_gets_no_permit_during_the_grace_period_after_a_worker_permit_is_revoked():
+def test_control_plane_permit_is_delayed_for_a_grace_period_after_a_worker_permit_is_revoked():
     lab = Lab("w")
     lab.stall("w")
     lab.on_grant(lab.commit, "cp", delay=10)
@@ -146,7 +146,7 @@ def test_run_without_outdated_machines_finishes_the_previous_runs_soak_and_succe
     assert lab.records == []
 
 
-def test_superseded_run_passes_replacement_records_to_next_run():
+def test_next_run_still_waits_for_the_soak_time_that_a_superseded_run_left_unfinished():
     lab = Lab("cp")
     lab.replace_first("cp-4", **SOAKING)
     lab.commit("cp")
@@ -161,7 +161,7 @@ def test_superseded_run_passes_replacement_records_to_next_run():
 
 
 @pytest.mark.thorough
-def test_run_ended_by_worker_commit_passes_replacement_records_to_next_run():
+def test_next_run_still_waits_for_the_soak_if_a_worker_commit_ended_the_previous_run():
     lab = Lab("w")
     lab.on_ready("w-4", lab.commit, "w", delay=20)
     lab.run(600, **SOAKING).refused("new-run")
@@ -171,7 +171,7 @@ def test_run_ended_by_worker_commit_passes_replacement_records_to_next_run():
 
 @both_waits
 @pytest.mark.parametrize(("replicas", "budget"), [(4, "1"), (3, "2")])
-def test_scale_down_of_more_machines_than_budget_allows_ends_run(wait, replicas, budget):
+def test_run_fails_if_a_scale_down_would_remove_more_machines_than_the_budget_allows(wait, replicas, budget):
     """Check that a scale-down beyond the budget fails the run, because the controller shrinks the old MachineSet for
     the scale-down and the rollout in one write.
     """

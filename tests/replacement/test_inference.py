@@ -55,7 +55,7 @@ def test_soak_is_neither_skipped_nor_restarted_after_a_tool_upgrade_or_a_restore
 
 
 @both_pools
-def test_status_lost_during_the_run_does_not_skip_the_soak(pool):
+def test_soak_is_not_skipped_if_the_rollout_permit_loses_its_status_during_the_run(pool):
     lab = Lab(pool)
     lab.on_ready(f"{pool}-4", lab.drop_status, delay=30)
     lab.run(600, until=lambda: len(lab.grants) > 1, **SOAKING)
@@ -81,7 +81,7 @@ def test_control_plane_waits_for_an_unfinished_worker_replacement_even_if_its_re
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
-def test_next_pool_waits_for_the_last_new_machine_to_soak_even_if_its_record_was_lost(loss, pool, last):
+def test_next_pool_waits_for_the_last_new_machine_to_soak_even_if_the_replacement_record_was_lost(loss, pool, last):
     lab = Lab(pool, "b", workers={"a": 2, "b": 1})
     lab.run(until=lambda: lab.is_ready(last))
     lab.stop_run()
@@ -90,7 +90,7 @@ def test_next_pool_waits_for_the_last_new_machine_to_soak_even_if_its_record_was
     assert 0 <= lab.granted_at("b-1") - lab.available_at(last) - SOAK < 40
 
 
-def test_machine_updated_in_place_still_soaks_if_an_older_release_left_no_record_of_the_update():
+def test_machine_updated_in_place_still_soaks_if_an_older_version_of_this_tool_did_not_record_the_update():
     lab = in_place()
     lab.run(150, **IN_PLACE, **SOAKING)
     lab.stop_run()
@@ -116,7 +116,7 @@ def test_first_run_does_not_soak_machines_that_have_long_been_in_service(pool):
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_new_uids_after_a_restore_do_not_count_as_removed_machines():
+def test_machines_that_get_new_uids_in_a_backup_restore_are_not_mistaken_for_removed_machines():
     lab = Lab("w")
     idle_run(lab)
     lab.restore_with_new_uids()
@@ -146,7 +146,7 @@ def test_worker_deleted_between_runs_delays_the_control_plane_until_its_replacem
     assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
 
 
-def test_machines_replaced_between_runs_all_share_one_wait_for_the_health_check_to_be_stable():
+def test_run_waits_only_once_for_stable_health_checks_after_several_machines_were_replaced_between_runs():
     lab, seen = Lab("cp"), []
     idle_run(lab)
     for name in ("w-1", "w-2", "w-3"):
@@ -161,7 +161,7 @@ def test_machines_replaced_between_runs_all_share_one_wait_for_the_health_check_
     assert [each["pool"] for each in lab.records] == ["control-plane"]
 
 
-def test_replacement_begun_between_runs_stays_unfinished_while_its_machine_is_down_even_if_checks_pass():
+def test_replacement_that_began_between_runs_blocks_permits_while_its_new_machine_is_not_ready():
     lab = Lab("cp")
     idle_run(lab)
     lab.plan("w-4", ready=NEVER)

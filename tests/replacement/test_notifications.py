@@ -70,7 +70,7 @@ def test_alert_is_cleared_when_the_failing_check_passes_or_the_run_is_stopped(en
     assert (seen, lab.alerting) == ([True], False)
 
 
-def test_time_since_which_a_run_has_needed_an_operator_survives_a_pod_restart():
+def test_pod_restart_does_not_reset_how_long_the_run_has_needed_an_operator():
     lab, seen = failing_check(), []
     lab.at(300, lab.kill_pod)
     for second in (200, 500):
@@ -87,7 +87,7 @@ def test_waiting_for_a_soak_or_window_sends_no_urgent_notification_and_raises_no
     assert (run.exit, lab.urgent, lab.alerting) == (None, [], False)
 
 
-def test_approval_notifies_and_sets_the_alert_until_it_is_given():
+def test_run_awaiting_approval_sends_a_notification_and_keeps_an_alert_firing_until_it_is_approved():
     lab = Lab("w", workers={"w": 1})
     run = lab.run(**APPROVAL)
     assert (any("[approval]" in message.text for message in lab.messages), lab.alerting) == (True, True)
@@ -127,7 +127,7 @@ def test_run_waiting_for_a_check_releases_its_place_in_the_fleet_queue_and_finis
 
 
 @pytest.mark.thorough
-def test_blocked_run_keeps_its_alert_and_replacement_record_after_releasing_its_argo_semaphore():
+def test_alert_and_replacement_record_remain_after_a_blocked_run_releases_its_argo_semaphore():
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20

@@ -51,7 +51,7 @@ each_commit = pytest.mark.parametrize("commit", COMMITS)
 
 
 @each_commit
-def test_unused_worker_permit_cannot_be_used_to_roll_out_a_newer_commit(commit):
+def test_unused_worker_permit_allows_no_removal_after_a_newer_commit_is_applied(commit):
     lab = approved_worker_rollout()
     lab.on_grant(COMMITS[commit], lab, delay=20)
     lab.runs[0].resume(200)
@@ -103,7 +103,7 @@ def test_permit_left_by_a_lost_pod_cannot_be_used_to_roll_out_a_newer_commit(com
     assert lab.removed == []
 
 
-def test_newer_commit_cannot_use_a_revoked_permit_that_the_api_server_still_has_cached():
+def test_revoked_permit_removes_no_machine_for_a_newer_commit_even_if_the_admission_cache_lags():
     lab = approved_worker_rollout()
     lab.on_grant(setattr, lab.admission, "lag", 20, delay=25)
     lab.on_grant(lab.commit, "w", delay=30)
@@ -112,7 +112,7 @@ def test_newer_commit_cannot_use_a_revoked_permit_that_the_api_server_still_has_
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_name_of_the_new_machine_set_is_stored_only_for_the_pool_that_has_a_permit():
+def test_rollout_permit_records_the_up_to_date_machine_set_only_for_the_pool_that_has_a_permit():
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")
@@ -120,7 +120,7 @@ def test_name_of_the_new_machine_set_is_stored_only_for_the_pool_that_has_a_perm
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
-def test_new_machine_set_can_be_created_once_the_pools_permit_is_used_or_revoked(ending):
+def test_gate_allows_the_machine_set_of_a_new_commit_once_the_earlier_permit_is_used_or_revoked(ending):
     lab = Lab("w")
     if ending != "spent":
         lab.stall("w")
@@ -136,7 +136,7 @@ def test_new_machine_set_can_be_created_once_the_pools_permit_is_used_or_revoked
 
 
 @pytest.mark.parametrize("timeout", ["60m", "5m"])
-def test_next_run_rolls_out_the_commit_that_arrived_during_an_unused_permit(timeout):
+def test_commit_that_arrives_before_a_granted_permit_is_used_is_rolled_out_by_the_next_run(timeout):
     lab = racing("w", workers={"w": 1})
     lab.stall("w")
     lab.on_grant(lab.commit, "w", delay=20)
@@ -185,7 +185,7 @@ def test_control_plane_permit_is_revoked_within_seconds_of_an_unapproved_commit(
     assert lab.grants[2].ended < committed[0] + 10
 
 
-def test_permit_for_a_broken_worker_cannot_remove_a_healthy_one_after_the_broken_one_recovers():
+def test_permit_for_a_broken_worker_allows_no_removal_once_that_worker_has_recovered():
     lab = racing("w")
     lab.break_node("w-3")
     lab.stall("w")
@@ -195,7 +195,7 @@ def test_permit_for_a_broken_worker_cannot_remove_a_healthy_one_after_the_broken
     assert (lab.permitted, lab.removed) == (["w-3"], [])
 
 
-def test_no_healthy_worker_is_removed_if_the_broken_one_recovers_just_before_the_permit_write():
+def test_permit_for_a_broken_worker_removes_no_machine_if_that_worker_recovers_just_before_the_grant():
     lab = racing("w")
     lab.break_node("w-3")
     lab.before_first_grant(lambda: faults.recover(lab, "w-3"))
@@ -223,7 +223,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
 
 
 @pytest.mark.parametrize("pod", ["running", "lost"])
-def test_permit_to_drop_a_replica_that_has_no_machine_cannot_remove_a_worker_after_one_is_created(pod):
+def test_permit_granted_for_an_empty_replica_does_not_allow_removing_a_running_worker_later(pod):
     lab = Lab("w")
     lab.nudges = False
     lab.check(lambda: bool(lab.removed), stable_seconds=0)

@@ -43,7 +43,7 @@ def degrade(request, monkeypatch):
 
 
 @both_pools
-def test_degraded_machine_does_not_skip_a_failing_check(pool, degrade):
+def test_failing_health_check_blocks_replacing_an_unavailable_machine_whose_node_is_still_ready(pool, degrade):
     lab = Lab(pool)
     lab.check(lambda: False)
     degrade(lab, f"{pool}-3")
@@ -60,7 +60,7 @@ def test_unavailable_machine_with_a_ready_node_is_not_replaced_outside_the_maint
 
 
 @both_pools
-def test_degraded_machine_gets_permit_despite_its_own_unavailability(pool, degrade):
+def test_unavailable_machine_whose_node_is_ready_gets_a_permit_although_it_uses_up_the_budget(pool, degrade):
     lab = Lab(pool)
     lab.check()
     degrade(lab, f"{pool}-3")
@@ -81,7 +81,7 @@ def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_
 
 @both_pools
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
-def test_machine_under_node_pressure_still_waits_for_the_check_soak_or_approval_of_the_previous_one(pool, hold):
+def test_machine_under_node_pressure_waits_for_the_check_soak_or_approval_of_the_previous_replacement(pool, hold):
     lab = Lab(pool)
     if hold == "check":
         lab.check_fails_after_a_removal(skip_for_repair=True)
@@ -92,7 +92,7 @@ def test_machine_under_node_pressure_still_waits_for_the_check_soak_or_approval_
 
 
 @both_pools
-def test_machine_under_node_pressure_does_not_skip_a_check_that_the_pressure_made_fail(pool):
+def test_machine_under_node_pressure_is_not_removed_while_a_check_fails_because_of_that_pressure(pool):
     lab = Lab(pool)
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.pressure(lab, f"{pool}-1"))
@@ -100,21 +100,21 @@ def test_machine_under_node_pressure_does_not_skip_a_check_that_the_pressure_mad
     assert lab.grants == []
 
 
-def test_worker_under_node_pressure_is_replaced_before_a_pool_that_is_earlier_in_the_order():
+def test_worker_under_node_pressure_is_replaced_first_even_if_its_pool_is_later_in_the_rollout_order():
     lab = Lab("a", "b", workers={"a": 1, "b": 2})
     faults.pressure(lab, "b-2")
     lab.run(200, until=lambda: len(lab.removed) > 1)
     assert lab.removed == ["b-2", "a-1"]
 
 
-def test_worker_under_pressure_is_replaced_before_control_plane_under_shared_budget():
+def test_worker_with_disk_pressure_is_replaced_before_the_control_plane_if_they_share_a_budget():
     lab = Lab("cp", "w")
     faults.pressure(lab, "w-3")
     lab.run(200, until=lambda: len(lab.removed) > 1, budgetScope="cluster")
     assert lab.removed == ["w-3", "cp-1"]
 
 
-def test_no_permit_is_granted_if_one_machine_is_under_pressure_but_the_provider_would_remove_another():
+def test_no_permit_is_granted_if_a_machine_has_disk_pressure_but_the_provider_would_remove_a_healthy_one():
     lab = Lab("cp")
     faults.pressure(lab, "cp-3")
     run = lab.run(100)
@@ -123,7 +123,7 @@ def test_no_permit_is_granted_if_one_machine_is_under_pressure_but_the_provider_
 
 
 @pytest.mark.parametrize(("budget", "permitted"), [("1", []), ("2", ["a-1"])])
-def test_pressure_on_an_up_to_date_machine_uses_up_the_budget(budget, permitted):
+def test_node_pressure_on_an_up_to_date_machine_counts_against_the_unavailability_budget(budget, permitted):
     lab = Lab("a", workers={"a": 1, "b": 1})
     faults.pressure(lab, "b-1")
     lab.run(100, until=lambda: lab.grants, maxConcurrentUnavailable=budget)
@@ -131,7 +131,7 @@ def test_pressure_on_an_up_to_date_machine_uses_up_the_budget(budget, permitted)
 
 
 @pytest.mark.parametrize(("budget_scope", "permitted"), [("scope", ["cp-1"]), ("cluster", [])])
-def test_pressure_on_an_up_to_date_worker_holds_the_control_plane_under_a_shared_budget(budget_scope, permitted):
+def test_node_pressure_on_a_worker_blocks_control_plane_permits_only_if_both_share_one_budget(budget_scope, permitted):
     lab = Lab("cp")
     faults.pressure(lab, "w-1")
     lab.run(100, until=lambda: lab.grants, budgetScope=budget_scope)
@@ -147,7 +147,7 @@ def test_no_permit_while_two_machines_of_a_pool_are_under_pressure(pool):
     assert lab.grants == []
 
 
-def test_worker_under_pressure_gets_no_permit_while_control_plane_is_unavailable():
+def test_worker_under_node_pressure_gets_no_permit_while_a_control_plane_machine_is_not_ready():
     lab = Lab("w")
     faults.pressure(lab, "w-3")
     faults.not_ready(lab, "cp-2")

@@ -93,7 +93,7 @@ def test_soak_starts_when_the_successor_is_available_and_not_when_it_is_ready():
 
 
 @both_pools
-def test_check_stability_period_starts_when_successor_is_available(pool):
+def test_time_for_which_a_health_check_must_keep_passing_starts_when_the_new_machine_is_available(pool):
     lab = Lab(pool)
     lab.check()
     lab.plan(f"{pool}-4", ready=60)
@@ -130,7 +130,7 @@ def test_replacement_record_of_a_revoked_unused_permit_is_dropped_after_the_grac
     assert (len(lab.grants), lab.removed, len(seen), lab.records) == (1, [], 1, [])
 
 
-def test_revoked_permit_used_through_a_lagging_admission_cache_keeps_its_replacement_record():
+def test_replacement_is_still_tracked_if_a_stale_admission_cache_lets_a_revoked_permit_be_used():
     lab = Lab("w")
     lab.stall("w")
     lab.check(lambda: not lab.grants or bool(lab.removed))
@@ -143,7 +143,7 @@ def test_revoked_permit_used_through_a_lagging_admission_cache_keeps_its_replace
 
 @both_pools
 @pytest.mark.parametrize("when", ["during the run", "between runs"])
-def test_manually_deleting_the_replacement_record_lets_the_next_machine_skip_the_soak(pool, when):
+def test_deleting_the_record_of_an_unfinished_replacement_by_hand_skips_the_rest_of_its_soak_time(pool, when):
     lab = Lab(pool)
     if when == "between runs":
         lab.replace_first(f"{pool}-4", **LONG_SOAK)
@@ -169,7 +169,7 @@ def test_next_permit_still_waits_for_checks_and_budget_after_a_replacement_recor
 
 @both_pools
 @pytest.mark.parametrize("ready", [4, NEVER], ids=["Ready", "never Ready"])
-def test_deleting_the_new_machine_continues_the_same_replacement_record(pool, ready):
+def test_existing_replacement_record_is_reused_if_the_new_machine_is_deleted_and_replaced_too(pool, ready):
     lab, seen = Lab(pool), []
     lab.plan(f"{pool}-4", ready=ready)
     lab.on_removal(f"{pool}-1", lab.after, 90, faults.delete, lab, f"{pool}-4")
@@ -182,7 +182,7 @@ def test_deleting_the_new_machine_continues_the_same_replacement_record(pool, re
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-5") - SOAK < 10
 
 
-def test_scale_down_during_a_replacement_skips_the_soak_but_still_waits_for_health_checks():
+def test_run_skips_the_soak_but_waits_for_health_checks_if_the_pool_is_scaled_down_during_a_replacement():
     lab, seen = Lab("w"), []
     lab.check(lambda: not lab.removed or lab.seconds >= 200)
     lab.on_removal("w-1", lab.scale, "w", 2)
@@ -202,7 +202,7 @@ def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
     assert lab.records == []
 
 
-def test_control_plane_permit_waits_for_checks_to_be_stable_again_after_workers_are_scaled_down():
+def test_scaling_down_workers_restarts_the_time_that_checks_must_pass_before_a_control_plane_removal():
     lab = Lab("cp")
     lab.check(stable_seconds=100)
     lab.at(80, lambda: lab.scale("w", 2))

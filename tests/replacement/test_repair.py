@@ -44,7 +44,7 @@ def test_outage_shorter_than_repair_after_triggers_no_repair():
 
 
 @pytest.mark.parametrize("earlier", ["outage", "pressure"])
-def test_earlier_outage_or_node_pressure_does_not_make_a_not_ready_machine_count_as_broken_sooner(earlier):
+def test_earlier_outage_or_node_pressure_does_not_shorten_the_time_until_a_machine_counts_as_broken(earlier):
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
@@ -136,7 +136,7 @@ def test_broken_control_plane_machine_gets_a_permit_although_an_approval_is_stil
 
 
 @pytest.mark.parametrize(("first", "broken"), [("w", "w-3"), ("cp", "cp-2"), ("cp", "w-3")])
-def test_broken_machine_is_not_removed_until_the_previous_replacement_has_finished_its_soak_time(first, broken):
+def test_broken_machine_is_not_removed_until_the_last_new_machine_has_finished_its_soak_time(first, broken):
     lab = Lab(*{first, broken.split("-")[0]})
     lab.on_ready(f"{first}-4", faults.not_ready, lab, broken, delay=2)
     lab.run(400, until=lambda: broken in lab.permitted, **SOAKING)
@@ -144,7 +144,7 @@ def test_broken_machine_is_not_removed_until_the_previous_replacement_has_finish
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_repair_waits_for_window_or_approval_if_another_replacement_is_unfinished_and_budget_is_two(hold):
+def test_broken_machine_waits_for_the_window_or_approval_while_another_replacement_is_unfinished(hold):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -155,7 +155,7 @@ def test_repair_waits_for_window_or_approval_if_another_replacement_is_unfinishe
 
 
 @pytest.mark.parametrize(("fault", "permitted"), [(faults.not_ready, ["cp-1"]), (faults.pressure, [])])
-def test_unfinished_worker_replacement_does_not_block_a_broken_control_plane_machine(fault, permitted):
+def test_broken_control_plane_machine_gets_a_permit_despite_an_unfinished_worker_replacement(fault, permitted):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -175,7 +175,7 @@ def test_broken_control_plane_machine_obeys_the_quorum_rules(fault):
     assert lab.grants == []
 
 
-def test_repair_permit_is_revoked_when_the_node_recovers():
+def test_permit_to_remove_a_broken_machine_is_revoked_when_its_node_recovers():
     lab = Lab("cp")
     lab.stall("cp")
     lab.break_node("cp-1")
@@ -185,7 +185,7 @@ def test_repair_permit_is_revoked_when_the_node_recovers():
     assert lab.grants[0].ended < lab.grants[0].at + 15
 
 
-def test_two_broken_workers_of_a_machine_set_need_no_delete_machine_annotation():
+def test_permit_is_granted_for_one_of_two_broken_workers_without_asking_for_a_delete_machine_annotation():
     lab = Lab("w", workers={"w": 3})
     for name in ("w-1", "w-2"):
         faults.not_ready(lab, name)

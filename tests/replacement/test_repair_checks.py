@@ -32,7 +32,7 @@ def assert_held_and_paged(lab: Lab, name: str, **parameters: str) -> None:
 
 
 @both_pools
-def test_broken_machine_skips_check_that_passed_until_the_machine_failed(pool):
+def test_broken_machine_is_replaced_despite_a_failing_check_that_passed_until_the_machine_broke(pool):
     lab = failing_machine(pool)
     lab.run(FAILURE + REPAIR + 120)
     assert lab.permitted == lab.removed == [f"{pool}-1"]
@@ -40,7 +40,7 @@ def test_broken_machine_skips_check_that_passed_until_the_machine_failed(pool):
 
 
 @both_pools
-def test_check_without_skip_for_repair_holds_a_broken_machine(pool):
+def test_failing_check_blocks_replacing_a_broken_machine_if_skip_for_repair_is_not_set(pool):
     assert_held_and_paged(failing_machine(pool, skip_for_repair=False), f"{pool}-1")
 
 
@@ -49,7 +49,7 @@ def test_broken_machine_is_not_replaced_if_a_health_check_was_already_failing_be
     assert_held_and_paged(failing_machine(pool, check_fails_at=FAILURE - 90), f"{pool}-1")
 
 
-def test_repair_ignores_a_skip_for_repair_check_that_failed_as_soon_as_the_machine_lost_power():
+def test_powered_off_machine_gets_a_permit_despite_a_skip_for_repair_check_that_failed_along_with_it():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < FAILURE, skip_for_repair=True)
@@ -64,11 +64,11 @@ def test_check_that_failed_shortly_before_machine_broke_blocks_repair():
     assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")
 
 
-def test_check_that_never_passed_holds_a_broken_machine():
+def test_health_check_that_has_never_passed_blocks_replacing_a_broken_machine():
     assert_held_and_paged(failing_machine("w", check_fails_at=0), "w-1")
 
 
-def test_repair_does_not_skip_a_check_that_has_been_failing_since_an_earlier_outage_of_the_node():
+def test_broken_machine_is_not_replaced_while_a_check_fails_that_began_failing_in_an_earlier_outage():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
@@ -79,7 +79,7 @@ def test_repair_does_not_skip_a_check_that_has_been_failing_since_an_earlier_out
 
 
 @both_pools
-def test_broken_machine_is_not_replaced_while_a_check_fails_that_was_never_seen_passing(pool):
+def test_failing_health_check_blocks_replacing_a_broken_machine_if_the_check_has_never_passed(pool):
     lab = Lab(pool)
     lab.check(lambda: False, skip_for_repair=True)
     lab.break_node(f"{pool}-1")
@@ -87,7 +87,7 @@ def test_broken_machine_is_not_replaced_while_a_check_fails_that_was_never_seen_
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_repair_does_not_skip_a_check_that_last_passed_long_before_the_machine_broke():
+def test_broken_machine_is_not_replaced_if_a_failing_check_last_passed_long_before_the_machine_broke():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= 1000, name="freeze")
     lab.check(lambda: lab.seconds < 1000, skip_for_repair=True)
@@ -132,7 +132,7 @@ def test_broken_machine_gets_permit_once_the_check_passes(pool):
     assert lab.grants[0].at >= passes_from + STABLE
 
 
-def test_broken_control_plane_machine_is_not_replaced_while_a_check_fails_after_a_worker_replacement():
+def test_check_failing_since_a_worker_replacement_blocks_the_repair_of_a_broken_control_plane_machine():
     lab = Lab("w")
     lab.check_fails_after_a_removal(skip_for_repair=True)
     lab.on_ready("w-4", lab.commit, "cp", delay=40)

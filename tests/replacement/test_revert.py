@@ -49,7 +49,7 @@ def test_revert_during_the_run_removes_a_never_ready_successor(pool, stage):
 
 
 @both_pools
-def test_revert_between_runs_replaces_the_stuck_machine_under_the_same_replacement_record(pool):
+def test_run_after_a_revert_replaces_the_stuck_machine_without_opening_a_second_replacement_record(pool):
     lab = stuck(pool)
     lab.check(lambda: lab.converged)
     revert_and_run(lab, pool, 600, repairAfter="1h").succeeded()
@@ -68,7 +68,7 @@ def test_new_machine_that_was_never_ready_is_removed_without_waiting_for_window_
 
 
 @both_pools
-def test_corrected_commit_removes_only_the_never_ready_successor(pool):
+def test_after_a_bad_commit_is_fixed_only_the_new_machine_that_was_never_ready_gets_a_permit(pool):
     lab = stuck(pool)
     lab.commit(pool)
     if pool == "cp":
@@ -103,7 +103,7 @@ def test_permit_for_a_never_ready_successor_is_revoked_when_it_becomes_ready():
 
 @both_pools
 @pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
-def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_it_was_ever_ready(pool, fails_later):
+def test_after_a_revert_a_failing_check_blocks_the_removal_of_a_new_machine_that_has_ever_been_ready(pool, fails_later):
     lab = Lab(pool)
     lab.check_fails_after_a_removal(skip_for_repair=True)
     if fails_later:
@@ -135,7 +135,7 @@ def test_after_a_revert_a_new_machine_that_was_ready_between_runs_is_not_removed
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_failing_check_blocks_removing_a_new_machine_that_was_ready_only_during_an_api_outage():
+def test_failing_check_blocks_removing_a_new_machine_that_was_briefly_ready_unseen_during_an_api_outage():
     """Check that a replacement that was Ready only during a workload API outage waits for the failing check.
 
     Cluster API keeps the last Node conditions for five minutes, so they show no transition.
@@ -167,14 +167,14 @@ def test_new_machine_with_a_ready_node_under_resource_pressure_is_not_removed_wh
 
 
 @both_pools
-def test_never_ready_machine_is_not_removed_while_a_check_fails_if_its_replacement_record_was_lost(pool):
+def test_failing_check_blocks_removing_a_stuck_new_machine_if_the_rollout_permit_status_was_lost(pool):
     lab = stuck(pool)
     lab.drop_status()
     revert_and_run(lab, pool)
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_failing_health_check_blocks_removing_a_machine_that_a_scale_up_added_and_was_never_ready():
+def test_machine_added_by_a_scale_up_is_not_removed_while_a_check_fails_even_if_it_was_never_ready():
     lab = Lab()
     lab.check(lambda: False)
     lab.plan("w-4", ready=NEVER)
@@ -185,7 +185,7 @@ def test_failing_health_check_blocks_removing_a_machine_that_a_scale_up_added_an
     assert lab.grants == []
 
 
-def test_failing_check_blocks_the_revert_of_a_machine_that_an_in_place_update_broke():
+def test_machine_broken_by_an_in_place_update_gets_no_permit_after_a_git_revert_while_a_check_fails():
     lab = in_place()
     lab.broken.add("cp-1")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)
@@ -198,7 +198,7 @@ def test_failing_check_blocks_the_revert_of_a_machine_that_an_in_place_update_br
 
 @pytest.mark.thorough
 @both_pools
-def test_outdated_broken_replacement_is_removed_although_its_own_soak_is_unfinished(pool):
+def test_new_machine_that_breaks_during_its_soak_is_removed_after_a_revert_without_finishing_the_soak(pool):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
     lab.stop_run()

@@ -40,7 +40,7 @@ def test_run_waiting_for_approval_survives_a_node_being_briefly_not_ready(name):
 
 
 @pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
-def test_short_outage_of_a_worker_holds_the_control_plane_only_under_a_shared_budget(budget_scope):
+def test_brief_worker_outage_delays_the_control_plane_permit_only_if_both_share_one_budget(budget_scope):
     lab = Lab("cp")
     recovered = blip(lab, 2 * HOUR - 5, "w-2")
     lab.run(3 * HOUR, until=lambda: lab.grants, windows="mon 02:00 6h", budgetScope=budget_scope)
@@ -81,7 +81,7 @@ def test_surplus_machine_without_a_host_does_not_end_the_run(history, check):
     assert lab.judge.peak == 1
 
 
-def test_surplus_machine_that_takes_over_the_freed_host_counts_as_the_replacement_and_soaks():
+def test_surplus_machine_that_gets_a_removed_machines_host_is_recorded_as_its_replacement():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.run(250, **LONG_SOAK)
@@ -109,7 +109,7 @@ def test_on_delete_pool_gets_no_permit_and_does_not_block_other_pools(manual, pa
     assert (run.exit, lab.permitted, lab.removed) == (0, [f"{rolling}-1"], [f"{rolling}-1"])
 
 
-def test_other_pools_get_no_permit_while_a_manually_deleted_on_delete_machine_is_being_replaced():
+def test_manually_deleting_a_machine_of_an_ondelete_pool_blocks_other_pools_during_its_replacement():
     lab = Lab(workers={"a": 1, "b": 1})
     lab.change("a", strategy="OnDelete")
     lab.commit("b")

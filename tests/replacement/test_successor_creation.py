@@ -127,7 +127,7 @@ def test_control_plane_still_soaks_while_a_new_worker_waits_for_the_control_plan
 
 
 @pytest.mark.parametrize("check_pool", ["", "workers/w"])
-def test_deadlocked_run_keeps_waiting_and_alerts_at_once_with_advice_to_revert_or_open_the_gate(check_pool):
+def test_deadlock_between_control_plane_and_workers_sends_an_alert_with_fixes_and_the_run_keeps_waiting(check_pool):
     lab = cycle()
     lab.check(*lab.checks.values(), pool=check_pool)
     run = lab.run(700)
@@ -138,7 +138,7 @@ def test_deadlocked_run_keeps_waiting_and_alerts_at_once_with_advice_to_revert_o
 
 
 @pytest.mark.thorough
-def test_reverting_the_control_plane_version_ends_a_deadlock_in_which_a_worker_cannot_be_created():
+def test_reverting_the_version_ends_a_deadlock_between_a_control_plane_upgrade_and_a_missing_worker():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
@@ -162,7 +162,7 @@ def test_upgrade_deadlock_under_cluster_wide_budget_is_reported_with_the_overrid
     assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence
 
 
-def test_deadlock_of_control_plane_upgrade_and_missing_worker_is_reported_even_before_a_permit_is_used():
+def test_run_reports_a_deadlock_early_if_a_missing_worker_and_a_control_plane_upgrade_block_each_other():
     lab = Lab("w")
     lab.check(lambda: not lab.removed)
     lab.change("cp", version=NEW)

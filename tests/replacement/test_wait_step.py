@@ -75,7 +75,7 @@ def test_run_approved_while_window_is_closed_suspends_again_for_the_window():
 
 
 @both_waits
-def test_waiting_run_replaces_a_worker_that_dies_and_then_suspends_again(wait):
+def test_suspended_run_resumes_to_replace_a_failed_worker_and_then_suspends_again(wait):
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **wait)
@@ -172,13 +172,13 @@ def test_report_still_shows_the_control_plane_rollout_if_the_unapproved_worker_c
 
 
 @pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
-def test_run_can_suspend_only_if_its_workflow_has_the_waiting_or_the_wait_for_window_template(names, can):
+def test_run_can_suspend_only_if_its_workflow_has_a_template_named_waiting_or_wait_for_window(names, can):
     stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
     assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
 
 
 @both_waits
-def test_hold_annotation_ends_the_run(wait):
+def test_setting_the_hold_annotation_fails_a_run_that_is_in_its_wait_step(wait):
     lab = Watched("w")
     lab.at(300, lab.hold)
     run = lab.run(**wait)
@@ -186,7 +186,7 @@ def test_hold_annotation_ends_the_run(wait):
     assert (run.report.exit, suspensions.approved(lab.workflow)) == (3, frozenset())
 
 
-def test_deleting_the_cluster_fails_the_waiting_run_without_counting_as_an_approval():
+def test_deleting_the_cluster_while_a_run_awaits_approval_fails_the_run_without_approving_it():
     lab = Watched("w")
     lab.at(300, lambda: lab.remove(lab.cluster))
     run = lab.run(**APPROVAL)
@@ -231,7 +231,7 @@ def test_resuming_after_a_manual_suspend_is_not_an_approval_even_if_the_pod_rest
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
-def test_argo_resume_approves_the_rollout_if_a_user_had_suspended_and_unsuspended_the_workflow_before():
+def test_argo_resume_still_counts_as_approval_after_an_earlier_suspension_of_the_workflow_was_lifted():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(400, lambda: lab.set_suspend(False))
@@ -248,13 +248,13 @@ def test_waiting_run_takes_over_lease_of_dead_run_without_looping(wait):
 
 
 @both_waits
-def test_deleted_lease_ends_the_run(wait):
+def test_waiting_run_fails_if_its_lease_is_deleted(wait):
     lab = Watched("w")
     lab.at(300, lambda: lab.remove(lab.find("Lease", LEASE)))
     lab.run(**wait).refused("fence")
 
 
-def test_dead_worker_is_replaced_outside_the_maintenance_window_while_all_other_machines_wait():
+def test_only_a_dead_worker_is_replaced_while_the_maintenance_window_is_closed():
     lab = Watched("cp", "w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **WINDOW)
@@ -269,7 +269,7 @@ def test_run_keeps_waiting_if_two_control_plane_machines_are_not_ready_when_the_
 
 
 @pytest.mark.parametrize("another_run", [False, True])
-def test_suspension_that_the_run_ended_itself_does_not_count_as_an_approval_after_argo_retry(another_run):
+def test_argo_retry_does_not_mistake_a_suspension_that_no_operator_resumed_for_an_approval(another_run):
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**APPROVAL)

@@ -38,7 +38,7 @@ def test_run_that_succeeds_before_the_last_machine_replacement_finishes_is_a_vio
     assert script.unsafe() == {"early-success"}
 
 
-def test_safety_model_accepts_a_run_that_succeeds_after_a_scale_down_without_a_soak() -> None:
+def test_safety_model_does_not_require_a_soak_after_a_scale_down() -> None:
     script = Script(soak=600)
     script.pool("w", replicas=2)
     script.permit("w-3")
@@ -47,7 +47,7 @@ def test_safety_model_accepts_a_run_that_succeeds_after_a_scale_down_without_a_s
 
 
 @pytest.mark.parametrize("cause", [None, "commit", "budget"])
-def test_safety_model_flags_a_run_that_fails_although_no_commit_or_budget_violation_caused_it(
+def test_safety_model_flags_a_failed_run_unless_a_commit_or_budget_violation_explains_the_failure(
     cause: str | None,
 ) -> None:
     script = Script()
@@ -97,7 +97,7 @@ def test_safety_model_requires_an_urgent_notice_within_an_hour_of_a_stuck_rollou
     assert script.kinds() == kinds
 
 
-def test_safety_model_reports_no_stall_for_a_rollout_whose_run_has_failed() -> None:
+def test_safety_model_does_not_flag_a_rollout_as_stalled_after_its_run_has_failed() -> None:
     script = Script()
     script.pool("w", bad_spec=True)
     script.end_run("failed")
@@ -106,7 +106,7 @@ def test_safety_model_reports_no_stall_for_a_rollout_whose_run_has_failed() -> N
 
 
 @pytest.mark.parametrize("asked", [True, False])
-def test_model_flags_a_long_wait_for_approval_only_if_the_run_never_asked_for_approval(asked: bool) -> None:
+def test_safety_model_flags_a_run_that_waits_hours_for_approval_without_asking_for_it(asked: bool) -> None:
     script = Script()
     script.history.runs[-1].outcome = "approval"
     script.history.notices.append(Notice(script.now, asks_approval=asked))

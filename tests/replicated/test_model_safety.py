@@ -15,14 +15,14 @@ def test_permit_during_storage_rebuild_is_a_violation(copies: int, kind: str) ->
     assert script.unsafe() == {kind, "overlap"}
 
 
-def test_safety_model_flags_two_permits_in_a_row_even_if_the_health_check_has_not_failed_yet() -> None:
+def test_safety_model_flags_a_second_permit_during_a_replacement_even_before_the_health_check_fails() -> None:
     script = Script()
     script.permit("w-1")
     script.permit("cp-1")
     assert script.unsafe() == {"failing-check", "overlap"}
 
 
-def test_removals_without_a_permit_are_no_violation() -> None:
+def test_safety_model_does_not_flag_machine_removals_that_had_no_permit() -> None:
     script = Script()
     script.remove("w-1")
     script.remove("w-2")
@@ -37,7 +37,7 @@ def test_model_flags_one_permit_that_removes_two_machines_holding_replicas_of_th
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_permit_granted_while_a_storage_host_is_down_is_a_violation_if_the_check_had_time_to_notice(
+def test_permit_is_flagged_as_unsafe_if_a_storage_host_was_down_long_enough_to_fail_the_health_check(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -51,7 +51,7 @@ def test_permit_granted_while_a_storage_host_is_down_is_a_violation_if_the_check
     ("age", "pod_lost", "kinds"),
     [(35, False, set()), (45, False, {"last-copy", "overlap"}), (45, True, set())],
 )
-def test_permit_used_after_manual_delete_is_a_violation_if_run_had_time_to_revoke_it(
+def test_model_flags_a_permit_used_after_another_machine_was_deleted_if_the_run_had_time_to_revoke_it(
     age: float, pod_lost: bool, kinds: set[str]
 ) -> None:
     script = Script()
@@ -83,7 +83,7 @@ def test_permit_granted_before_the_soak_ends_is_a_violation(wait: float, kinds: 
     ],
     ids=["no Node", "never Ready", "up to date", "was Ready"],
 )
-def test_failing_check_is_ignored_only_for_a_new_machine_with_no_node_or_an_outdated_never_ready_one(
+def test_failing_check_allows_removing_a_new_machine_only_if_nodeless_or_outdated_and_never_ready(
     successor: dict, kinds: set[str]
 ) -> None:
     script = Script()
@@ -94,7 +94,7 @@ def test_failing_check_is_ignored_only_for_a_new_machine_with_no_node_or_an_outd
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
-def test_safety_model_tolerates_removal_of_the_wrong_machine_only_if_the_deletion_order_just_changed(
+def test_safety_model_flags_removal_of_the_wrong_machine_unless_the_deletion_order_changed_seconds_ago(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -110,7 +110,7 @@ def test_safety_model_tolerates_removal_of_the_wrong_machine_only_if_the_deletio
 
 
 @pytest.mark.parametrize("unmet", [None, "option", "duration", "Node is Ready", "failed before", "other machine"])
-def test_skip_for_repair_allows_removal_despite_a_failing_check_only_if_all_its_conditions_are_met(
+def test_safety_model_accepts_a_repair_during_a_failing_check_only_if_all_conditions_for_skipping_hold(
     unmet: str | None,
 ) -> None:
     script = Script(skip_for_repair=unmet != "option")
@@ -128,7 +128,7 @@ def test_skip_for_repair_allows_removal_despite_a_failing_check_only_if_all_its_
 
 
 @pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
-def test_model_flags_a_control_plane_permit_while_a_worker_is_missing_except_for_repair_or_upgrade(
+def test_control_plane_permit_with_a_worker_missing_is_unsafe_except_for_a_repair_or_version_upgrade(
     reason: str | None,
 ) -> None:
     script = Script()
@@ -142,7 +142,7 @@ def test_model_flags_a_control_plane_permit_while_a_worker_is_missing_except_for
 
 
 @pytest.mark.parametrize(("replicas", "kinds"), [(3, {"no-successor"}), (2, set())])
-def test_safety_model_flags_a_permit_for_a_worker_that_cannot_be_recreated_except_in_a_scale_down(
+def test_safety_model_flags_permit_to_remove_a_worker_that_cannot_be_replaced_unless_pool_is_shrinking(
     replicas: int, kinds: set[str]
 ) -> None:
     script = Script()
@@ -153,7 +153,7 @@ def test_safety_model_flags_a_permit_for_a_worker_that_cannot_be_recreated_excep
 
 
 @pytest.mark.parametrize(("delay", "kind"), [(0.5, "spec-race"), (200, "other-spec")])
-def test_permit_granted_before_a_commit_and_used_after_it_is_a_violation(delay: float, kind: str) -> None:
+def test_safety_model_flags_a_permit_that_is_granted_before_a_commit_and_used_after_it(delay: float, kind: str) -> None:
     script = Script(admission_lag=1)
     permit = script.grant("w-1")
     script.wait(delay)
@@ -163,9 +163,7 @@ def test_permit_granted_before_a_commit_and_used_after_it_is_a_violation(delay: 
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
-def test_model_flags_a_permit_used_after_the_run_was_suspended_if_there_was_time_to_revoke_it(
-    age: float, kinds: set[str]
-) -> None:
+def test_safety_model_flags_a_permit_that_is_used_long_after_the_run_was_suspended(age: float, kinds: set[str]) -> None:
     script = Script()
     permit = script.grant("w-1")
     script.history.halts.append(Interval(script.now + 1))

@@ -79,6 +79,6 @@ BUGS = (
         ARGO_CD,
         '"MachinesSpecUpToDate", "Resized"',
         '"Resized"',
-        H + "test_talos_control_plane_health_matches_each_recorded_rollout_moment",
+        H + "test_talos_control_plane_has_the_expected_argo_cd_health_at_each_stage_of_a_recorded_rollout",
     ),
 )

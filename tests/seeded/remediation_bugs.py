@@ -22,7 +22,7 @@ PREFLIGHT, REFUSALS, MEMORY = (
 TENURE, LEDGER, OUTCOME = "guards/runner/session.py", "guards/core/lease_state.py", "guards/kube/argo/workflow.py"
 Q, R = "tests/core/test_quorum.py::", "tests/remediation/test_refusals.py::"
 L, F = "tests/remediation/test_ladder.py::", "tests/remediation/test_fence.py::"
-DOUBT = Q + "test_anomaly_in_one_peers_etcd_view_forbids_remediation"
+DOUBT = Q + "test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status"
 ORACLE = Q + "test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines"
 ON_WORKER = R + "test_blocked_worker_remediation_names_rule_in_status_message"
 ON_CP = R + "test_etcd_or_peer_problem_blocks_control_plane_remediation"
@@ -56,7 +56,7 @@ BUGS = (
         "guards/core/remediation/quorum.py",
         "if len({view.leader for view in views}) > 1:",
         "if False:",
-        "tests/core/test_quorum.py::test_anomaly_in_one_peers_etcd_view_forbids_remediation",
+        "tests/core/test_quorum.py::test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status",
     ),
     Bug("q-alarms-ignored", QUORUM, "for what in (*view.alarms, *view.errors):", "for what in view.errors:", DOUBT),
     Bug("q-errors-ignored", QUORUM, "for what in (*view.alarms, *view.errors):", "for what in view.alarms:", DOUBT),
@@ -65,7 +65,7 @@ BUGS = (
         "guards/core/remediation/quorum.py",
         "if len({view.members for view in views}) > 1:",
         "if False:",
-        "tests/core/test_quorum.py::test_anomaly_in_one_peers_etcd_view_forbids_remediation",
+        "tests/core/test_quorum.py::test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status",
     ),
     Bug(
         "q-stale-member",
@@ -183,7 +183,7 @@ BUGS = (
         PROOF,
         "case.rung.action is Action.DELETE and not case.machine.infrastructure_ready",
         "False",
-        "tests/remediation/test_proof.py::test_no_delete_while_the_infrastructure_is_missing",
+        "tests/remediation/test_proof.py::test_stuck_machine_may_not_be_deleted_while_its_infrastructure_is_not_ready",
     ),
     Bug(
         "q-not-asked",
@@ -239,21 +239,21 @@ BUGS = (
         LEDGER,
         " or live.get(act.pool) == act.generation",
         "",
-        "tests/core/test_ledger.py::test_remediation_action_stops_counting_against_the_limit_only_after_24_hours_and_a_pool_change",
+        "tests/core/test_ledger.py::test_remediation_action_counts_against_the_limit_until_it_is_a_day_old_and_the_pool_spec_changed",
     ),
     Bug(
         "b-only-this-generation",
         LEDGER,
         "act.at > since or ",
         "",
-        "tests/core/test_ledger.py::test_remediation_action_stops_counting_against_the_limit_only_after_24_hours_and_a_pool_change",
+        "tests/core/test_ledger.py::test_remediation_action_counts_against_the_limit_until_it_is_a_day_old_and_the_pool_spec_changed",
     ),
     Bug(
         "b-forgotten",
         "guards/core/lease_state.py",
         "if a.open or a in counted or a.at > since or a.uid not in gone)",
         "if a.open)",
-        "tests/core/test_ledger.py::test_remediation_record_is_dropped_only_after_a_day_once_its_machine_is_gone_and_no_budget_counts_it",
+        "tests/core/test_ledger.py::test_remediation_record_is_kept_for_a_day_and_while_its_machine_exists_or_a_budget_counts_it",
     ),
     Bug(
         "p-any-boot-time",
@@ -267,7 +267,7 @@ BUGS = (
         REMEDIATION,
         "memory.down_since[machine.uid], failed, *acts)",
         "memory.down_since[machine.uid], failed)",
-        "tests/remediation/test_rungs.py::test_stuck_timer_counts_from_the_machines_latest_progress_failure_or_remediation",
+        "tests/remediation/test_rungs.py::test_machine_counts_as_stuck_since_it_last_made_progress_or_went_down_or_was_remediated",
     ),
     Bug(
         "f-no-workflow-check",

@@ -115,7 +115,7 @@ BUGS = (
         AUTHORITY,
         "asks_for_a_certificate(error) or None",
         "asks_for_a_certificate(error)",
-        STRANGERS + "silent_server_with_an_unknown_ca_is_reported_as_in_maintenance_mode_or_in_another_cluster",
+        STRANGERS + "hanging_server_with_an_unknown_ca_is_reported_as_maintenance_mode_or_another_clusters_machine",
     ),
     Bug(
         "t-any-authority",

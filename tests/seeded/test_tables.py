@@ -9,7 +9,7 @@ def test_seeded_bug_names_are_unique() -> None:
     assert len({bug.name for bug in BUGS}) == len(BUGS) > 0
 
 
-def test_code_that_each_deliberately_injected_bug_replaces_occurs_exactly_once_in_its_file() -> None:
+def test_each_injected_bug_matches_exactly_one_place_in_its_source_file() -> None:
     texts = {bug.file: (ROOT / bug.file).read_text() for bug in BUGS}
     found = {bug.name: texts[bug.file].count(bug.old) for bug in BUGS if bug.old != bug.new}
     assert found == dict.fromkeys((bug.name for bug in BUGS), 1)

@@ -14,7 +14,7 @@ T, U, L = (
     "tests/steps/test_backstop.py::",
 )
 F, B = (
-    "tests/authoring/manifests/test_filter.py::test_sensor_filter_passes_only_new_generation_of_labelled_undeleted_control_plane",
+    "tests/authoring/manifests/test_filter.py::test_sensor_filter_accepts_only_spec_changes_of_a_labelled_control_plane_that_is_not_being_deleted",
     "tests/authoring/manifests/test_backstop.py::",
 )
 R, S = (
@@ -48,7 +48,7 @@ BUGS = (
         T + "test_sensor_fills_each_workflow_argument_from_the_matching_event_field"),
     Bug("argument-of-something-else", TRIGGER, '"tcpGeneration": "body.metadata.generation"',
         '"tcpGeneration": "body.metadata.resourceVersion"', T + "test_sensor_fills_each_workflow_argument_from_the_matching_event_field"),
-    Bug("no-catching-up", TRIGGER, 'event_types=["ADD", "UPDATE"]', 'event_types=["UPDATE"]', T + "test_only_talos_control_planes_are_watched"),
+    Bug("no-catching-up", TRIGGER, 'event_types=["ADD", "UPDATE"]', 'event_types=["UPDATE"]', T + "test_event_source_watches_only_talos_control_planes"),
     Bug("never-again", EVENTS, "at_least_once: Literal[True] = True", "at_least_once: bool = False", T + "test_sensor_retries_failed_workflow_creation"),
     Bug("typos-pass", EVENTS, 'extra="forbid"', 'extra="ignore"', T + "test_argo_events_models_reject_unknown_keys"),
     Bug("bus-last", TRIGGER, 'annotations={SYNC_WAVE: "0"}', 'annotations={SYNC_WAVE: "3"}', T + "test_sync_waves_order_event_bus_then_sensor_then_event_source"),
@@ -62,10 +62,10 @@ BUGS = (
     Bug("lost-old-early", UNATTENDED, "now - generation.changed_at >= RUN_KEPT", "now - generation.changed_at >= RUN_KEPT / 2",
         LEFT + "[almost a week]"),
     Bug("lost-age-unknown", UNATTENDED, "return StartDecision(Need.UNKNOWN,", "return StartDecision(Need.NOTHING,", LEFT + "[age unknown]"),
-    Bug("look-status-counts", LOOK, 'not text(manager, "subresource") and ', "", L + "test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane[old, only the status is young]"),
+    Bug("look-status-counts", LOOK, 'not text(manager, "subresource") and ', "", L + "test_no_run_is_started_for_a_control_plane_that_is_deleting_or_unlabelled_or_last_changed_long_ago[old, only the status is young]"),
     Bug("look-labels-count", LOOK, ' and "f:spec" in mapping(manager, "fieldsV1")', "",
-        L + "test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane[old, only others' fields are young]"),
-    Bug("look-oldest", LOOK, "return max((time", "return min((time", L + "test_spec_age_comes_from_the_newest_managed_fields_entry"),
+        L + "test_no_run_is_started_for_a_control_plane_that_is_deleting_or_unlabelled_or_last_changed_long_ago[old, only others' fields are young]"),
+    Bug("look-oldest", LOOK, "return max((time", "return min((time", L + "test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry"),
     Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_workflow_created_concurrently_by_sensor_is_not_an_error"),
     Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_backstop_exits_with_the_code_of_the_api_error_and_names_the_affected_control_plane[look]"),
     Bug("look-stops-at-the-first", LOOK, "yield _failed(f\"{kind}s in {namespace}\", error)\n        return",
@@ -80,7 +80,7 @@ BUGS = (
     Bug("backstop-watches", ACCESS, '"watch"), ("list",)', '"watch"), READ', LITTLE),
     Bug("backstop-deletes", ACCESS, '(WORKFLOW.plural,), ("get", "create"))', '(WORKFLOW.plural,), ("get", "create", "delete"))', LITTLE),
     Bug("backstop-shared", RBAC, "BACKSTOP_VERBS), (BACKSTOP,)", "BACKSTOP_VERBS), (BACKSTOP, SENSOR)",
-        R + "test_remediation_and_second_namespace_add_only_required_permissions"),
+        R + "test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_required_permissions"),
     Bug("backstop-borrowed-account", BACKSTOP, "service_account_name=BACKSTOP", 'service_account_name="capi-rollout-runner"',
         B + "test_backstop_uses_its_own_service_account"),
     Bug("backstop-two-at-once", BACKSTOP, '"Forbid"', '"Allow"', B + "test_cron_workflow_forbids_concurrency_and_only_references_its_template"),

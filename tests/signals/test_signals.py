@@ -115,7 +115,7 @@ def play(stage: Stage, seed: int) -> None:
 
 
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
-def test_invariant_checker_detects_each_kind_of_violation(stage: Stage) -> None:
+def test_safety_checker_of_these_tests_detects_each_kind_of_forbidden_reboot(stage: Stage) -> None:
     """Fabricate reboot requests that break each remediation safety invariant, and expect each to be reported."""
     uid = stage.bench.simulation.uid("Machine", NEW["workers"])
     act = RemediationRecord(
@@ -138,7 +138,7 @@ def test_invariant_checker_detects_each_kind_of_violation(stage: Stage) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("stage", [("workers", False)], indirect=True)
-def test_hung_machine_is_rebooted_then_deleted_when_no_signal_is_sent(stage: Stage) -> None:
+def test_hung_machine_is_rebooted_and_then_deleted_if_the_step_process_is_not_interrupted(stage: Stage) -> None:
     said = last_word(stage.start())
     assert [act.action for act in stage.acts] == ["reboot", "delete"], said
     assert stage.violations() == []

@@ -32,7 +32,7 @@ def permit_worker(world, **changes):
     permits.patch(world, permits=[entry | changes])
 
 
-def test_observed_generation_lags_while_the_admission_policy_blocks_a_machine_deployment(world):
+def test_machine_deployments_observed_generation_lags_while_the_admission_policy_blocks_its_rollout(world):
     assert removed(world) == []
     assert world.pool("w").observed < world.pool("w").generation
     world.admission.bound = False
@@ -44,7 +44,9 @@ def test_observed_generation_lags_while_the_admission_policy_blocks_a_machine_de
     [({}, ["w-1"]), ({"floor": 0}, ["w-1"]), ({"floor": 3}, []), ({"generation": 9}, []), ({"uid": "other"}, []),
      ({"revokedAt": "2026-01-05T00:00:00Z"}, [])],
 )  # fmt: skip
-def test_worker_permit_admits_one_removal_only_if_it_is_unrevoked_and_matches_the_machine_set(world, changes, expected):
+def test_worker_permit_allows_one_removal_and_none_if_it_is_revoked_or_does_not_match_the_machine_set(
+    world, changes, expected
+):
     permit_worker(world, **changes)
     assert removed(world) == expected
 
@@ -52,7 +54,7 @@ def test_worker_permit_admits_one_removal_only_if_it_is_unrevoked_and_matches_th
 @pytest.mark.parametrize(
     ("target", "count"), [("Machine/cp-1", 1), ("Machine/cp-2", 0), ("MachineDeployment/w", 3), ("Cluster/homelab", 6)]
 )
-def test_override_allows_removals_only_for_its_target(world, target, count):
+def test_gate_override_allows_removals_only_for_the_machine_pool_or_cluster_that_it_names(world, target, count):
     permits.override(world, target)
     assert len(removed(world)) == count
 
@@ -91,7 +93,7 @@ def test_worker_deletion_order_follows_readiness_annotation_and_policy(world, pr
     assert removed(world) == [victim]
 
 
-def test_scale_down_during_a_gated_rollout_needs_a_permit_that_allows_two_removals(world):
+def test_rollout_combined_with_a_scale_down_removes_no_worker_until_the_permit_allows_two_removals(world):
     world.change("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []
@@ -110,7 +112,7 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
     assert removed(world) == ["cp-1"]
 
 
-def test_simulator_rejects_stale_writes_non_status_writes_and_the_gate_probe_on_a_rollout_permit(world):
+def test_simulated_rollout_permit_rejects_conflicting_writes_non_status_writes_and_the_dry_run_probe(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
     world.admission.frozen = world.admission.cached
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {

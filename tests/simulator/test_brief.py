@@ -28,7 +28,7 @@ def test_brief_output_fits_35_lines_and_the_screen_width(name: str) -> None:
 
 
 @pytest.mark.thorough
-def test_two_machines_down_is_labelled_allowed_only_for_a_brief_control_plane_overlap() -> None:
+def test_rehearse_output_marks_two_down_control_plane_machines_as_allowed_only_if_the_overlap_is_brief() -> None:
     assert "control-plane 2 for 19 s (brief overlap, allowed [G3])" in text(played("healthy"))
     late = text(played("too-late-nodes"))
     assert "allowed [G3]" not in late.partition("exit code 3")[2]

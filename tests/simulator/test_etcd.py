@@ -90,7 +90,9 @@ def members_id(simulation: Simulation, number: int) -> int:
 
 
 @pytest.mark.parametrize("ill", [etcd_faults.stop_etcd, etcd_faults.leave_etcd])
-def test_machine_without_running_etcd_answers_all_but_etcd_queries(ill: Callable[[Simulation, str], None]) -> None:
+def test_machine_whose_etcd_is_not_running_fails_etcd_queries_but_answers_other_talos_queries(
+    ill: Callable[[Simulation, str], None],
+) -> None:
     simulation, talos = lab()
     ill(simulation, f"{CP}-2")
     asked = target(simulation, f"{CP}-2")
@@ -138,7 +140,7 @@ def test_a_learner_does_not_vote() -> None:
     assert simulation.etcd_quorum_lost, "one of two voters"
 
 
-def test_simulator_blames_a_reboot_for_quorum_loss_if_another_member_was_already_down() -> None:
+def test_simulator_records_which_machines_reboot_cost_etcd_its_quorum() -> None:
     simulation, talos = lab()
     faults.power_loss(simulation, f"{CP}-1")
     reboot(simulation, talos, f"{CP}-2")
@@ -148,7 +150,7 @@ def test_simulator_blames_a_reboot_for_quorum_loss_if_another_member_was_already
     assert not simulation.etcd_lost_by(target(simulation, f"{CP}-3").uid)
 
 
-def test_quorum_loss_is_not_blamed_on_a_reboot_that_had_finished_or_whose_etcd_was_already_stopped() -> None:
+def test_reboot_is_not_blamed_for_quorum_loss_if_it_had_finished_or_the_machines_etcd_was_already_down() -> None:
     simulation, talos = lab()
     reboot(simulation, talos, f"{CP}-2")
     simulation.advance(60)
@@ -161,7 +163,7 @@ def test_quorum_loss_is_not_blamed_on_a_reboot_that_had_finished_or_whose_etcd_w
     assert not simulation.etcd_lost_by(), "2 came back and died by itself, 3 had no etcd to take away"
 
 
-def test_quorum_loss_is_attributed_to_a_machine_delete_even_after_its_etcd_member_was_removed() -> None:
+def test_simulator_blames_quorum_loss_on_an_earlier_machine_deletion_although_that_member_has_left_etcd() -> None:
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=NEVER)
     delete(simulation, f"{CP}-1")

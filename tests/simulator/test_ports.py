@@ -138,7 +138,7 @@ def test_management_outage_fails_all_requests_and_its_end_wakes_all_watches() ->
     assert simulation.machine(f"{WORKERS}-1") is None
 
 
-def test_dead_node_changes_v1beta2_ready_but_not_deprecated_v1beta1_ready() -> None:
+def test_dead_node_makes_the_machines_ready_condition_unknown_in_v1beta2_but_leaves_it_true_in_v1beta1() -> None:
     simulation = Simulation(timings=LAB)
     faults.power_loss(simulation, f"{WORKERS}-1")
     assert simulation.down_now("workers") == 1, "down at once"

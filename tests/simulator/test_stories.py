@@ -37,7 +37,7 @@ def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_n
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_each_remediation_rule_without_a_scenario_is_mentioned_in_the_test_file_listed_for_it(rule: str) -> None:
+def test_remediation_rule_without_a_rehearse_scenario_is_mentioned_in_its_designated_test_file(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 
@@ -56,7 +56,7 @@ def test_each_remediation_rule_has_a_rehearse_scenario_that_logs_it_blocking_an_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
-def test_fault_scenarios_other_than_blocked_remediations_end_with_the_expected_exit_code_and_rule_id(name: str) -> None:
+def test_simulated_fault_ends_the_run_with_its_declared_exit_code_and_logs_its_rule_id(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected, timeline(played)
     assert f"[{fault.rule}]" in timeline(played) or not fault.rule

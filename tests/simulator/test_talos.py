@@ -32,7 +32,7 @@ def why(talos: SimulatedTalos, asked: Target) -> NoAnswer:
     return found.why
 
 
-def test_simulated_talos_implements_the_client_interface_with_operator_role(talos: SimulatedTalos) -> None:
+def test_simulated_talos_client_has_a_credential_with_the_os_operator_role(talos: SimulatedTalos) -> None:
     door: TalosMachines = talos
     assert door.credential().roles == ("os:operator",)
 
@@ -64,7 +64,7 @@ def test_machine_addresses_are_the_same_in_both_api_versions(simulation: Simulat
     assert hostnames == [{"type": "Hostname", "address": ALL[0]}]
 
 
-def test_new_machine_reports_unknown_authority_then_booting_then_running(
+def test_talos_api_of_a_new_machine_first_has_an_untrusted_certificate_then_reports_booting_and_running(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     """A machine reports "running" only after its boot, and has an address only once its infrastructure is ready."""

@@ -230,7 +230,7 @@ def test_repeated_delete_of_a_machine_is_recorded_but_does_not_change_the_machin
     assert names == [f"{WORKERS}-2", f"{WORKERS}-3", f"{WORKERS}-4"], "gone and replaced by its MachineSet"
 
 
-def test_deleted_outdated_machine_can_be_recreated_with_the_old_spec(remediator: Simulation) -> None:
+def test_old_machine_set_recreates_a_deleted_outdated_machine_with_the_old_spec(remediator: Simulation) -> None:
     """The old MachineSet recreates the machine, because its replicas were not reduced (facts/capi-talos §7)."""
     faults.pause(remediator, "MachineDeployment", WORKERS)
     remediator.change(WORKERS, version="v1.35.1")

@@ -80,7 +80,7 @@ def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(ro
     assert unbraked(poller(rolling).poll()) == ()
 
 
-def test_brake_also_stops_a_manually_paused_deployment_and_the_release_command_leaves_it_paused(
+def test_brake_command_also_halts_a_manually_paused_deployment_and_release_keeps_the_manual_pause(
     rolling: Person,
 ) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
@@ -104,7 +104,7 @@ def test_suggested_pause_command_targets_the_machine_sets_if_a_paused_deployment
     assert [each.labels[key] for each in rolling.all("MachineSet")] == [value, value]
 
 
-def test_brake_pauses_rolling_pool_whose_old_machine_set_is_already_paused(rolling: Person) -> None:
+def test_brake_pauses_a_pool_in_mid_rollout_even_if_its_old_machine_set_is_already_paused(rolling: Person) -> None:
     faults.pause(rolling, "MachineSet", rolling.all("MachineSet")[0].name)
     brake(rolling)
     assert [bool(each.by) for each in pauses(rolling)] == [False, True, True]
@@ -246,5 +246,5 @@ def test_pause_owner_is_derived_from_annotations_and_field_managers(
     assert pause.braked_by({"kind": kind, "metadata": metadata}) == by
 
 
-def test_user_agent_of_the_api_client_matches_the_field_manager_that_the_release_command_looks_for() -> None:
+def test_release_command_looks_for_the_field_manager_name_that_the_api_client_writes_with() -> None:
     assert calls._USER_AGENT.partition("/")[0] == pause.FIELD_MANAGER

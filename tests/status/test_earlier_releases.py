@@ -63,7 +63,7 @@ def test_report_of_an_old_enforce_mode_run_without_replacement_records_lists_mac
     assert (pairs(found), sum(each.granted for each in found.permits)) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
 
 
-def test_run_without_timeline_has_no_count_of_replaced_machines() -> None:
+def test_report_gives_no_count_of_replaced_machines_for_an_old_workflow_that_stored_no_log() -> None:
     found = report(recorded("5176d21", "second-failure")["workflow"])
     assert (found.replaced, found.slots) == (None, ())
     assert found.missing
@@ -85,14 +85,14 @@ def test_report_corrects_the_count_of_replaced_machines_if_an_earlier_release_mi
     assert found.missing == ()
 
 
-def test_legacy_timeline_with_outage_keeps_its_machines_and_findings() -> None:
+def test_report_recovers_machines_and_findings_from_an_older_releases_log_that_contains_an_outage() -> None:
     found = report(recorded("86dd1b7", "blind")["workflow"])
     assert (pairs(found), found.replaced) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
     assert [slot.down for slot in found.slots if slot.scope == "control-plane"] == [timedelta(0)] * 3
     assert [mark.rule for mark in found.marks] == ["G4"] * 4
 
 
-def test_legacy_timeline_of_failed_run_reports_the_violated_rule() -> None:
+def test_report_names_the_violated_rule_for_a_failed_run_recorded_by_an_earlier_release() -> None:
     found = report(recorded("86dd1b7", "second-failure")["workflow"])
     assert [slot.spans[-1].state for slot in found.slots] == [State.STARTING, State.DOWN]
     assert [(mark.rule, mark.grave, "kubectl" in mark.what) for mark in found.marks] == [("G2", True, False)]
@@ -136,12 +136,12 @@ def test_log_of_an_earlier_release_is_parsed_so_that_each_new_machine_follows_th
     ]
 
 
-def test_in_an_earlier_releases_log_a_new_machine_replaces_one_that_is_gone_not_one_still_deleting() -> None:
+def test_parser_of_old_run_logs_pairs_a_new_machine_with_a_deleted_one_not_with_one_still_deleting() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
 
-def test_report_shows_an_old_machine_that_fails_as_down_and_not_as_a_new_machine() -> None:
+def test_report_does_not_mistake_an_old_machine_that_goes_down_for_a_new_machine() -> None:
     found = told(counted(0, 3), counted(1, 2, "w-1"), counted(2, 2), counted(3, 1, down="w-3"), counted(4, 2))
     assert found[1] == [("w-3", State.DOWN, 1), ("w-3", State.READY, 56)]
     assert found[0][-1] == ("w-1", State.ABSENT, 58)
@@ -152,7 +152,7 @@ def test_legacy_timeline_shows_a_new_machine_that_fails_after_being_ready_as_dow
     assert [state for _, state, _ in found[0]] == [State.DELETING, State.STARTING, State.READY, State.DOWN]
 
 
-def test_unreachable_machine_does_not_count_as_down() -> None:
+def test_machines_hidden_by_an_outage_in_a_legacy_log_are_shown_as_unseen_and_not_as_down() -> None:
     unseen = Line(at=NOON, step="workers", text="  workers: cannot be seen, not counted as down: w-1, w-2 [G4]")
     lines = [counted(0, 3, down="w-1, w-2"), unseen, counted(1, 3, down="w-2"), counted(2, 3)]
     places = slots(lines, NOON + timedelta(hours=1))
@@ -160,7 +160,7 @@ def test_unreachable_machine_does_not_count_as_down() -> None:
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_machine_keeps_its_state_if_an_old_releases_log_line_cuts_its_name_from_a_long_list() -> None:
+def test_machine_state_read_from_an_old_releases_log_is_kept_when_a_truncated_line_omits_the_machine() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 

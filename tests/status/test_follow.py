@@ -86,7 +86,7 @@ def test_every_machine_change_is_printed_once() -> None:
     ]
 
 
-def test_rate_limit_allows_a_burst_of_polls_then_throttles_and_resets_when_the_rollout_progresses() -> None:
+def test_polling_is_throttled_after_a_burst_until_the_rollout_makes_progress() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()
@@ -104,7 +104,7 @@ def test_rate_limit_allows_a_burst_of_polls_then_throttles_and_resets_when_the_r
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
-def test_follow_prints_one_notice_that_it_waits_for_the_next_run_only_if_none_is_running(
+def test_following_a_cluster_announces_once_that_it_waits_for_the_next_run_unless_one_is_running(
     workflow: dict[str, object], notices: int
 ) -> None:
     simulation = world("converged")

@@ -142,13 +142,13 @@ def test_report_works_for_an_older_workflow_template_without_the_events_output(r
     assert found.log
 
 
-def test_report_counts_replaced_machines_even_if_the_workflow_lacks_the_output_with_that_count(
+def test_report_counts_replaced_machines_even_if_the_argo_output_parameter_with_that_count_is_missing(
     rolled: Workflow,
 ) -> None:
     assert later(edited(rolled, "replaced", lambda _: None)).replaced == 3
 
 
-def test_report_is_complete_without_the_timeline_output(rolled: Workflow) -> None:
+def test_report_is_complete_even_if_the_workflow_lacks_the_timeline_output_parameter(rolled: Workflow) -> None:
     found = later(edited(rolled, "timeline", lambda _: None))
     assert (pairs(found), found.missing) == (PAIRS, ())
 
@@ -176,17 +176,17 @@ def paired(*events: Event) -> list[tuple[str, str, State]]:
     return [(slot.was, slot.now, slot.spans[-1].state) for slot in slots(events, after(3600))]
 
 
-def test_report_pairs_a_new_machine_only_with_a_deleted_machine_of_the_same_pool() -> None:
+def test_report_treats_a_new_machine_as_the_replacement_of_a_deleted_one_only_within_the_same_pool() -> None:
     found = paired(change(0, "a-1", State.ABSENT), change(1, "b-1", State.ABSENT), change(2, "b-2", State.STARTING))
     assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
 
 
-def test_machine_already_starting_at_the_first_poll_is_not_taken_as_the_successor_of_a_deleting_one() -> None:
+def test_new_and_deleting_machine_are_not_paired_as_a_replacement_if_both_appear_at_the_first_poll() -> None:
     found = paired(Started(after(0)), change(0, "a-2", State.DELETING), change(0, "a-4", State.STARTING))
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_after_a_step_restart_deleting_machines_are_assumed_gone_and_down_machines_ready() -> None:
+def test_report_assumes_that_pending_deletions_and_recoveries_finished_while_a_step_restarted() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 

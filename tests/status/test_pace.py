@@ -169,7 +169,7 @@ def test_machine_is_slow_beyond_twice_usual_time_and_stalled_beyond_stuck_after(
     assert delay(one, poll, None if usual is None else usual * MINUTE) is expected
 
 
-def test_long_starting_machine_that_recently_made_progress_is_slow_but_not_stalled() -> None:
+def test_machine_that_takes_long_to_start_is_slow_but_not_stalled_if_it_recently_made_progress() -> None:
     """The machine was created 40 minutes ago, and its infrastructure became ready a minute ago."""
     one = starting("w-1", after(-40 * 60), infrastructure_ready=True)
     reached = {one.uid: Milestone(one.name, one.scope, Rank.INFRASTRUCTURE_READY, after(-60))}

@@ -65,7 +65,7 @@ def of(workflow: dict[str, Any]) -> Report:
     return compose(Remains(workflow | {"metadata": metadata}, reader(world("converged")).poll(), (), ()))
 
 
-def test_year_of_timeline_lines_is_inferred_across_new_year() -> None:
+def test_log_timestamps_without_a_year_get_the_right_year_when_a_run_spans_new_year() -> None:
     found = of(finished(timeline="12-31 23:59:00 one\n01-01 00:01:00 two"))
     assert [line.at and line.at.year for line in found.log] == [2025, 2026]
 

@@ -172,13 +172,15 @@ LEFT = {
 
 
 @pytest.mark.parametrize("case", LEFT)
-def test_no_run_for_deleting_unlabelled_or_long_unchanged_control_plane(case: str, api: FakeApi, poll: Resync) -> None:
+def test_no_run_is_started_for_a_control_plane_that_is_deleting_or_unlabelled_or_last_changed_long_ago(
+    case: str, api: FakeApi, poll: Resync
+) -> None:
     serve(api, LEFT[case])
 
     assert (poll().exit, api.posts()) == (Exit.DONE, [])
 
 
-def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll: Resync) -> None:
+def test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp", manager(OLD), manager(YOUNG), manager(OLD)))
     accept(api, "capi-cp-2b1c5f0e-g7")
 
@@ -186,7 +188,7 @@ def test_spec_age_comes_from_the_newest_managed_fields_entry(api: FakeApi, poll:
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_periodic_resync_suggests_submit_and_starts_no_run_if_the_spec_change_time_is_unknown(
+def test_periodic_resync_only_suggests_the_submit_command_if_it_cannot_tell_when_the_spec_changed(
     managers: list[Any], api: FakeApi, poll: Resync
 ) -> None:
     serve(api, control_plane("cp", *managers))

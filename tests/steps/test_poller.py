@@ -92,7 +92,7 @@ def test_watch_events_trigger_one_poll_for_all_changed_kinds_once_the_rate_limit
     assert world.looks == [{MACHINE, CLUSTER}]
 
 
-def test_wait_shorter_than_rate_limit_delay_triggers_no_poll() -> None:
+def test_poller_requests_no_poll_if_its_wait_ends_before_the_rate_limit_allows_one() -> None:
     world = Counting({1: MACHINE}, owes=60)
     assert poller(world)[0].wait(timedelta(seconds=10)) is False
     assert world.second == 10
@@ -143,7 +143,9 @@ def test_api_outage_fails_the_step_after_15_minutes_not_counting_an_earlier_outa
         ([Malformed("odd"), Unreachable("refused")], Exit.UNREACHABLE),
     ],
 )
-def test_long_outage_has_retryable_exit_code_if_api_was_ever_unreachable(errors: list[KubeError], code: Exit) -> None:
+def test_long_outage_exits_with_a_retryable_code_if_any_of_its_errors_was_an_unreachable_api(
+    errors: list[KubeError], code: Exit
+) -> None:
     world = Counting()
     with pytest.raises(OutageTooLong) as caught:
         poller(world)[0].reachable(failing(world, *errors))

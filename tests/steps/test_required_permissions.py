@@ -44,14 +44,16 @@ def test_remediating_step_checks_the_permissions_it_needs_at_startup(right: str,
     assert (right in ending.sentence) is (code is Exit.FORBIDDEN)
 
 
-def test_a_step_outside_of_a_workflow_writes_no_lease() -> None:
+def test_step_run_outside_an_argo_workflow_needs_no_permission_to_write_leases() -> None:
     simulation = Simulation()
     simulation.revoked |= {("create", "leases"), ("update", "leases")}
     assert Run(simulation).step("workers", scope="workers").exit is Exit.DONE
 
 
 @pytest.mark.parametrize(("scope", "code"), [("all", Exit.DONE), ("workers", Exit.REFUSED)])
-def test_cluster_without_workers_succeeds_unless_scope_is_workers(scope: str, code: Exit) -> None:
+def test_workers_step_on_a_cluster_without_workers_succeeds_with_scope_all_but_fails_with_scope_workers(
+    scope: str, code: Exit
+) -> None:
     simulation = Simulation()
     pool = simulation.find("MachineDeployment", WORKERS)
     assert pool
@@ -91,7 +93,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_on_failure_only_the_preflight_step_sets_its_decision_output_to_refused() -> None:
+def test_failed_preflight_step_outputs_the_decision_refused_but_a_failed_workers_step_outputs_none() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED

@@ -118,7 +118,7 @@ def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
 
 
 @pytest.mark.parametrize(("away", "code"), [(0, Exit.CONTRACT), (60, Exit.UNREACHABLE)])
-def test_object_that_stays_malformed_exits_78_but_an_api_outage_meanwhile_takes_precedence(
+def test_step_exits_78_if_an_object_stays_malformed_unless_the_api_server_also_becomes_unreachable(
     away: int, code: Exit
 ) -> None:
     simulation = rolling()
@@ -201,7 +201,7 @@ def test_run_is_superseded_only_if_a_run_exists_for_a_newer_control_plane_genera
     assert ending.decision == decision
 
 
-def test_run_is_not_superseded_by_a_newer_generations_run_that_has_already_ended() -> None:
+def test_run_proceeds_if_the_run_for_a_newer_control_plane_generation_has_already_failed() -> None:
     """The run for the newer control-plane generation has already failed, so the older run must perform the rollout."""
     simulation = OneWorkflow()
     simulation.change("homelab-cp", version="v1.35.1")

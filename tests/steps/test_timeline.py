@@ -237,7 +237,7 @@ def report(management: Management, outputs: Path) -> tuple[Result, str]:
     return ending, (outputs / "timeline").read_text()
 
 
-def test_report_step_repeats_the_timelines_of_all_steps(tmp_path: Path) -> None:
+def test_log_that_the_report_step_stores_includes_the_stored_logs_of_all_earlier_steps(tmp_path: Path) -> None:
     ending, timeline = report(Management(), tmp_path)
 
     assert ending.exit is Exit.DONE
@@ -246,7 +246,7 @@ def test_report_step_repeats_the_timelines_of_all_steps(tmp_path: Path) -> None:
     assert last.endswith(f"ok: {ending.sentence}")
 
 
-def test_report_step_logs_unreadable_timelines_and_keeps_its_result(tmp_path: Path) -> None:
+def test_report_step_still_succeeds_and_logs_the_error_if_it_cannot_read_the_other_steps_logs(tmp_path: Path) -> None:
     ending, timeline = report(Management(Unreachable("connection refused")), tmp_path)
 
     assert ending.exit is Exit.DONE

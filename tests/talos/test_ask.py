@@ -104,7 +104,7 @@ def test_failed_etcd_query_does_not_discard_the_machines_other_answers(lab: Lab)
 
 
 @pytest.mark.thorough
-def test_address_answered_by_another_machine_is_skipped(lab: Lab) -> None:
+def test_client_tries_a_machines_next_address_if_a_different_machine_answers_at_the_first(lab: Lab) -> None:
     holder = lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)  # .9 is virtual, and cp-2 has it now
     lab.machine("cp-1", "127.0.0.1")
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1"), target("cp-2", "127.0.0.9")])

@@ -104,7 +104,7 @@ def test_non_http2_greeting_is_recorded_as_cause_of_connection_loss(authority: A
 
 
 @pytest.mark.thorough
-def test_silent_server_times_out_at_the_handshake_limit(authority: Authority) -> None:
+def test_connecting_to_a_server_that_never_responds_fails_after_the_handshake_timeout(authority: Authority) -> None:
     async def poll(connection: Connection) -> None:
         with pytest.raises(TimeoutError, match=r"^no complete response within 0\.1 s$"):
             await connection.open()

@@ -121,7 +121,9 @@ def test_only_permission_auth_unimplemented_and_precondition_grpc_errors_count_a
         (ConnectionResetError("ALERT CERTIFICATE"), False),
     ],
 )
-def test_certificate_required_alert_is_distinguished_from_other_errors(error: Exception, asks: bool) -> None:
+def test_only_the_tls_alert_certificate_required_counts_as_a_request_for_a_client_certificate(
+    error: Exception, asks: bool
+) -> None:
     assert asks_for_a_certificate(error) is asks
 
 

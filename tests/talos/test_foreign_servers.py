@@ -146,7 +146,7 @@ def test_maintenance_mode_is_recognised(lab: Lab, put: Place) -> None:
     assert "TLS handshake: maintenance mode:" in answer.text
 
 
-def test_maintenance_mode_at_one_address_means_machine_is_not_unreachable(lab: Lab) -> None:
+def test_machine_is_not_reported_as_unreachable_if_one_of_its_addresses_answers_in_maintenance_mode(lab: Lab) -> None:
     maintenance(lab, "127.0.0.2")
     answer = asked(lab, HOME, "127.0.0.2", "127.0.0.3")
     assert answer.why is NoAnswer.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
@@ -161,7 +161,9 @@ def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual
 
 
 @pytest.mark.thorough
-def test_silent_server_with_an_unknown_ca_is_reported_as_in_maintenance_mode_or_in_another_cluster(lab: Lab) -> None:
+def test_hanging_server_with_an_unknown_ca_is_reported_as_maintenance_mode_or_another_clusters_machine(
+    lab: Lab,
+) -> None:
     """The server hangs after the handshake, so it is unknown whether it requires a client certificate."""
     tls = context(Authority().machine(HOME), None)
     lab.machines.misbehave(HOME, lambda secure, over: said(secure, over, b""), tls)

@@ -14,7 +14,7 @@ SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 
 
 @pytest.mark.parametrize("length", range(len(SETTINGS)))
-def test_partial_settings_frame_is_not_yet_a_greeting(length: int) -> None:
+def test_http2_server_greeting_is_recognized_only_once_its_settings_frame_is_complete(length: int) -> None:
     assert greets(SETTINGS[:length]) is False
     assert greets(SETTINGS + SETTINGS[:length]) is True, "what follows it is not part of it"
 

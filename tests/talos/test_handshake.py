@@ -51,7 +51,7 @@ def test_handshake_fails_for_certificate_of_other_address_or_authority(other: st
         shaken(ours, context(issuer.machine(address), authority))
 
 
-def test_probe_of_unknown_server_presents_no_client_certificate() -> None:
+def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> None:
     us, it = shaken(_unverified(), context(Authority().machine("127.0.0.2"), None))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")
     assert us.getpeercert(binary_form=True)

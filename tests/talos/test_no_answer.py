@@ -94,7 +94,7 @@ def test_overall_timeout_ends_query_before_per_machine_timeout(lab: Lab) -> None
 
 
 @pytest.mark.thorough
-def test_one_silent_machine_does_not_use_up_the_time_of_the_others(lab: Lab) -> None:
+def test_hanging_talos_machines_do_not_delay_the_queries_to_other_machines(lab: Lab) -> None:
     """Queried in sequence, forty machines that hang for 0.3 s each would exceed the overall timeout."""
     wanted = [target(f"cp-{n}", f"127.0.1.{n}") for n in range(1, 41)]
     for each in wanted:
@@ -120,7 +120,7 @@ def test_certificate_with_wrong_address_or_expired_is_classified_as_broken(
     assert machine.seen == []
 
 
-def test_role_without_read_permission_is_denied(lab: Lab) -> None:
+def test_talos_query_is_reported_as_denied_if_the_certificates_role_may_not_read(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, "os:etcd:backup"))
     lab.machine("cp-1", HOME)
     text = "127.0.0.1: Hostname: not authorized (PERMISSION_DENIED), expected to be accepted with our talosconfig"
@@ -239,7 +239,7 @@ def test_second_address_is_used_when_the_first_is_unreachable(lab: Lab) -> None:
     assert answer.address == "127.0.0.2"
 
 
-def test_answers_of_one_machine_come_over_one_connection(lab: Lab) -> None:
+def test_client_does_not_reconnect_if_the_connection_to_a_machine_is_cut_during_a_query(lab: Lab) -> None:
     """A virtual address may move between two calls, so a second connection could reach another machine."""
 
     async def cut(stream: object) -> None:

@@ -78,7 +78,7 @@ def test_certificate_of_another_authority_raises_not_connected(lab: Lab) -> None
 
 
 @pytest.mark.thorough
-def test_silent_server_raises_not_connected(lab: Lab) -> None:
+def test_reboot_raises_not_connected_if_the_server_never_responds(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     with pytest.raises(NotConnected, match=r"no complete response within 0\.3 s"):
         reboot(lab.client(QUICK))

@@ -134,7 +134,7 @@ def test_source_is_detected_as_kustomization_chart_or_plain_directory(
         ("", "", []),
     ],
 )
-def test_application_reads_files_from_each_kind_of_source_field_and_external_sources_are_noted(
+def test_application_files_are_found_through_source_sources_or_source_hydrator_unless_external(
     spec: str, expected: str, elsewhere: list[str], tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, spec, LAB)

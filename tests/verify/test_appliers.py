@@ -53,7 +53,7 @@ GIT = f"git: {{repoURL: {REPOSITORY}, directories: [{{path: '*'}}, {{path: argoc
         (set_of(GIT, more=f"        {PATCHES}\n"), {("max-surge", "error")}),
     ],
 )
-def test_changes_made_by_application_source_options_are_validated(
+def test_verify_checks_manifests_after_applying_the_source_options_of_an_argo_cd_application(
     app: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     config = {"sites/config.yaml": "folder: lab\n"}

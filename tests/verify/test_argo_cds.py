@@ -68,7 +68,9 @@ def test_health_check_of_each_argo_cd_is_validated_separately(
     assert at(tmp_path, tree(wrong)) == {expected.format(wrong)}
 
 
-def test_all_argo_cd_instances_need_the_health_check_if_any_of_them_might_deploy_the_cluster(tmp_path: Path) -> None:
+def test_each_argo_cd_instance_that_may_deploy_the_cluster_needs_the_machine_deployment_health_check(
+    tmp_path: Path,
+) -> None:
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"b/cm.yaml"}
 
@@ -109,7 +111,9 @@ OPERATOR = (
 )
 
 
-def test_health_check_in_an_argocd_operator_resource_counts_only_for_the_instance_in_its_folder(tmp_path: Path) -> None:
+def test_health_check_in_an_argocd_resource_applies_only_to_the_argo_cd_instance_in_the_same_folder(
+    tmp_path: Path,
+) -> None:
     files = {f"{side}/x.yaml": MACHINES[side] for side in SIDES} | {f"{side}/cm.yaml": MISSING for side in SIDES}
     assert at(tmp_path, files | {"north/operator.yaml": OPERATOR}) == {"south/cm.yaml"}
 
@@ -138,12 +142,16 @@ def test_repository_with_a_single_argocd_cm_has_it_checked_whichever_folder_it_i
     assert at(tmp_path, others) == {"far/away/cm.yaml"}
 
 
-def test_application_is_matched_to_an_argo_cd_by_its_own_file_path_not_its_parent_applications(tmp_path: Path) -> None:
+def test_argo_cd_instance_is_chosen_by_the_applications_own_file_path_and_not_by_its_parents_path(
+    tmp_path: Path,
+) -> None:
     files = {"root.yaml": application("root", "path: apps", "    directory: {recurse: true}\n"), "lab/x.yaml": CLUSTER}
     files |= {"apps/north/x.yaml": application(), "argocd/north/cm.yaml": RIGHT, "argocd/south/cm.yaml": MISSING}
     assert at(tmp_path, files) == set()
 
 
-def test_folder_without_an_application_uses_the_nearest_argocd_cm_whatever_its_namespace(tmp_path: Path) -> None:
+def test_folder_without_an_application_uses_the_argocd_cm_closest_by_path_whatever_its_namespace(
+    tmp_path: Path,
+) -> None:
     files = {"a/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING.replace(", namespace: argocd", "")}
     assert at(tmp_path, files) == set()

@@ -190,7 +190,7 @@ def test_release_name_cannot_inject_a_helm_option(name: str, helm: Path, tmp_pat
 
 
 @pytest.mark.parametrize(("target", "read"), [("/etc/hostname", False), ("../../outside", False), ("../values", True)])
-def test_chart_with_symlink_out_of_the_tree_is_not_rendered(
+def test_chart_is_not_rendered_if_it_has_a_symlink_that_points_outside_the_repository(
     target: str, read: bool, helm: Path, tmp_path: Path
 ) -> None:
     """A chart with an outside symlink is not rendered, because helm follows links and `.Files.Get` could leak the

@@ -60,7 +60,7 @@ BASE = {
 }
 
 
-def test_a_patch_can_delete_the_object_and_names_get_their_prefix(tmp_path: Path) -> None:
+def test_build_applies_name_prefix_suffix_and_labels_and_a_delete_patch_removes_the_object(tmp_path: Path) -> None:
     (tmp_path / "base.yaml").write_text(BASE["base.yaml"])
     kustomization = "resources: [base.yaml]\nnamePrefix: a-\nnameSuffix: -b\nlabels: [{pairs: {x: y}}]\n"
     (tmp_path / "kustomization.yaml").write_text(kustomization)

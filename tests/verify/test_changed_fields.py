@@ -75,7 +75,7 @@ def test_commit_that_rolls_out_two_pools_at_once_is_reported(
     assert [line in each for each, line in zip(seen, lines, strict=True)] == [True] * len(lines), seen
 
 
-def test_pools_that_roll_at_once_are_named_with_the_command_that_shows_the_change(tmp_path: Path) -> None:
+def test_finding_for_parallel_rollouts_names_each_pool_and_suggests_a_git_diff_command(tmp_path: Path) -> None:
     found = compared(tmp_path, {"x.yaml": CLUSTER}, {"x.yaml": CLUSTER.replace("version: v1.36.1", "version: v1.36.2")})
     assert [each.object for each in found] == [f"MachineDeployment default/homelab-{name}" for name in POOLS]
     assert {each.next for each in found} == {f"git diff HEAD -- {tmp_path}/x.yaml"}
@@ -128,7 +128,9 @@ def test_object_keeps_its_identity_when_default_namespace_is_made_explicit(by: s
     assert found.rule == "immutable"
 
 
-def test_parallel_rollout_is_detected_even_if_one_pool_gets_its_namespace_from_the_application(tmp_path: Path) -> None:
+def test_two_pools_changed_in_one_commit_are_reported_even_if_one_gets_its_namespace_from_argo_cd(
+    tmp_path: Path,
+) -> None:
     pools = "---\n".join(part(pool) for pool in POOLS).replace("  namespace: default\n", "", 1)
     before = {"x.yaml": pools, "by.yaml": application("x", "path: .", destination="namespace: default")}
     found = compared(tmp_path, before, {"x.yaml": pools.replace("v1.36.1", "v1.36.2")})

@@ -121,7 +121,7 @@ OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
     ],
     ids=["dependencies", "alone", "applied", "among-others", "no-error-line", "silent"],
 )
-def test_render_failure_is_an_error_only_for_applied_chart_with_all_dependencies(
+def test_chart_that_fails_to_render_is_an_error_only_if_it_is_deployed_and_no_dependency_is_missing(
     does: str, release: Release | None, rule: str, command: str, said: str, tmp_path: Path
 ) -> None:
     """Missing chart dependencies, or missing values for an undeployed chart, give only a warning.
@@ -149,7 +149,7 @@ def test_helm_output_size_and_run_time_are_limited(tmp_path: Path, monkeypatch: 
     ]
 
 
-def test_invalid_utf8_in_helm_output_does_not_crash(tmp_path: Path) -> None:
+def test_helm_output_with_invalid_utf8_is_still_parsed(tmp_path: Path) -> None:
     """helm's output can be invalid UTF-8, because it prints template file names byte for byte."""
     found = build(tmp_path, r"printf '# Source: x/templates/\377.yaml\napiVersion: v1\nkind: Secret\n'")
     assert [each.kind for each in found.objects] == ["Secret"]

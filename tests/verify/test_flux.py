@@ -31,7 +31,7 @@ def source(name: str, kind: str = "GitRepository") -> str:
     ],
 )
 @pytest.mark.parametrize("path", ["./lab", "gone"])
-def test_target_namespace_and_kubeconfig_determine_the_destination(
+def test_kustomization_applies_to_the_namespace_and_cluster_in_its_target_namespace_and_kubeconfig(
     path: str, more: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": flux("x", path, more)}))

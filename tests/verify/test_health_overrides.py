@@ -140,7 +140,7 @@ ITS_OWN = "cluster.x-k8s.io/MachineDeployment: {health.lua: return Healthy}"
         (f"cluster.x-k8s.io/*: {{health.lua: return Progressing}}\n    {ITS_OWN}", "Progressing", 0),
     ],
 )
-def test_most_specific_machine_deployment_entry_in_legacy_customizations_is_used(
+def test_most_specific_health_check_applies_if_several_legacy_argo_cd_customizations_match(
     entry: str, other: str, expected: int, tmp_path: Path
 ) -> None:
     settings = OLD.format("argoproj.io/Application", other) + f"    {entry}\n"

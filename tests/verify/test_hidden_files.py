@@ -78,7 +78,7 @@ def test_git_ignored_kustomization_resource_is_a_build_error(by: str, tmp_path: 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("by", "wrong"), [("", False), (application(), True)])
-def test_git_ignored_generator_input_is_an_error_only_if_an_application_builds_it(
+def test_git_ignored_config_map_generator_file_is_an_error_only_if_an_application_deploys_the_folder(
     by: str, wrong: bool, tmp_path: Path
 ) -> None:
     generating = "resources: [all.yaml]\nconfigMapGenerator: [{name: a, envs: [a.env]}]\n"

@@ -78,5 +78,7 @@ def test_list_object_is_expanded_to_its_items(document: dict[str, Any], kinds: l
 
 
 @pytest.mark.parametrize(("one", "other", "same"), [("a", "a", True), ("a", "b", False), ("", "a", True)])
-def test_empty_namespace_matches_any_namespace(one: str, other: str, same: bool) -> None:
+def test_empty_namespace_counts_as_equal_to_any_namespace_when_objects_are_compared(
+    one: str, other: str, same: bool
+) -> None:
     assert same_namespace(one, other) is same_namespace(other, one) is same

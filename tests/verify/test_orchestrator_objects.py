@@ -43,7 +43,7 @@ def test_workflow_mutex_must_be_specific_to_each_cluster(
     ],
     ids=["of-argo-3", "empty", "none", "in-the-namespace-of-the-run"],
 )
-def test_missing_or_ineffective_mutex_is_reported_at_its_field(
+def test_missing_or_misconfigured_argo_mutex_in_the_workflow_template_is_reported_at_its_line(
     old: str, new: str, line: str, text: str, tmp_path: Path
 ) -> None:
     assert old in OURS
@@ -71,7 +71,7 @@ EVENT = "    tcp-upsert: "
         ("capi-rollout", "backup", 0),
     ],
 )
-def test_event_source_may_watch_machine_deployments_unless_those_events_start_the_rollout_workflow(
+def test_machine_deployment_events_are_an_error_only_if_they_trigger_the_rollout_workflow(
     source: str, sensor: str, expected: int, tmp_path: Path
 ) -> None:
     text = OURS.replace(EVENT, f"    workers: {MACHINES}\n{EVENT}").replace(

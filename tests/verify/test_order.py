@@ -77,7 +77,7 @@ def test_sync_wave_of_a_pool_without_cluster_name_is_still_compared_with_the_con
     ] * 2
 
 
-def test_pool_is_reported_once_if_its_talos_config_template_is_deployed_only_to_other_clusters(
+def test_pool_gets_one_sync_order_finding_if_its_config_template_is_deployed_only_to_two_other_clusters(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate is deployed to two other clusters, but not to the cluster that gets the pool."""
@@ -106,7 +106,9 @@ def test_workers_and_control_plane_in_separate_kustomizations_are_reported_as_un
     assert all(f"{tmp_path}/{at}" in found[0].text for at in "ab")
 
 
-def test_workers_deployed_by_flux_and_control_plane_by_argo_cd_give_an_ordering_warning(tmp_path: Path) -> None:
+def test_verify_warns_about_apply_order_if_flux_deploys_the_workers_and_argo_cd_the_control_plane(
+    tmp_path: Path,
+) -> None:
     files = {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": flux("a", "./a") + application("b", "path: b")}
     found = ruled(tmp_path, files, order)
     assert {str(each.level) for each in found} == {"warning"}

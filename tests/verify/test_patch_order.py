@@ -70,7 +70,7 @@ def found(folder: Path, objects: list[Spec]) -> set[tuple[str, str]]:
         ("v1.11", ({}, {"strategicPatches": ["machine: {instal: {}}"]}, {}), "ServerClass"),
     ],
 )
-def test_finding_names_the_control_plane_server_class_or_server_whose_patch_talos_would_reject(
+def test_rejected_talos_patch_is_reported_on_the_object_that_contains_it(
     talos: str | None, specs: tuple[Spec, Spec, Spec], culprit: str | None, tmp_path: Path
 ) -> None:
     config, server_class, server = specs

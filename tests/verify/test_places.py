@@ -48,7 +48,7 @@ def test_folder_is_resolved_through_a_symlink(tmp_path: Path) -> None:
     assert Places(str(tmp_path), [f"{tmp_path}/real/x.yaml"], None, ()).find("lab") == f"{tmp_path}/real"
 
 
-def test_file_path_resolves_only_if_its_folder_is_in_the_tree(tmp_path: Path) -> None:
+def test_file_path_resolves_only_if_its_folder_exists_in_the_verified_repository(tmp_path: Path) -> None:
     places = Places(str(tmp_path), [f"{tmp_path}/values/x.yaml"], str(tmp_path), ())
     assert places.file("./values/any.yaml") == f"{tmp_path}/values/any.yaml"
     assert places.file("top.yaml") == f"{tmp_path}/top.yaml"

@@ -22,7 +22,7 @@ def said(folder: Path, by: str, before: str, after: str) -> list[tuple[str, str,
 
 
 @pytest.mark.parametrize(("by", "line", "effect"), [(ARGO, "prune: true", OWNED), (FLUX, "prune: true}", DELETED)])
-def test_renamed_pool_gives_a_warning_that_flux_deletes_the_old_one_or_argo_cd_leaves_it_behind(
+def test_renaming_a_pool_gives_a_warning_about_what_flux_or_argo_cd_will_do_with_the_old_pool(
     by: str, line: str, effect: str, tmp_path: Path
 ) -> None:
     assert RENAMED != CLUSTER

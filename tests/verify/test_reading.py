@@ -14,7 +14,7 @@ def one(text: str) -> Node:
     return found
 
 
-def test_empty_documents_are_skipped_and_line_numbers_continue() -> None:
+def test_empty_yaml_documents_are_skipped_and_line_numbers_count_from_the_start_of_the_file() -> None:
     assert [each.place.line for each in documents("---\n---\na: 1\n---\n# x\n---\nb: 1\n", "f")] == [3, 7]
 
 

@@ -98,7 +98,7 @@ def test_findings_for_sources_equal_findings_for_kustomize_output(
 @pytest.mark.deep
 @settings(max_examples=500)
 @given(seed=st.integers(0, 2**48))
-def test_findings_for_sources_equal_findings_for_kustomize_output_on_random_seeds(
+def test_verify_finds_the_same_problems_in_a_random_kustomization_as_in_its_real_kustomize_output(
     seed: int, program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     judged_alike(seed, program, tmp_path_factory)

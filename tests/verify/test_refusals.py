@@ -70,7 +70,7 @@ def test_kustomize_replacements_that_target_no_cluster_api_object_give_no_findin
         ("by.yaml", "${{EDITOR:-vi}} +10 '{0}/by.yaml'"),
     ],
 )
-def test_build_error_suggests_kustomize_build_or_an_editor_if_the_error_is_in_an_argo_cd_application(
+def test_build_error_suggests_an_editor_for_an_argo_cd_application_and_kustomize_build_otherwise(
     place: str, command: str, tmp_path: Path
 ) -> None:
     """The suggested command builds the kustomization's folder, not a subfolder of patches.

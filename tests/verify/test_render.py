@@ -47,7 +47,7 @@ COMMANDS = [
 ]
 
 
-def test_github_format_annotates_each_finding_and_unverified_changes() -> None:
+def test_github_format_has_an_annotation_for_each_finding_and_one_if_changes_could_not_be_verified() -> None:
     assert rendered(REPORT, Form.GITHUB).split("\n") == COMMANDS
     missing = "::error title=since::changes were not verified: 100%25 gone"
     assert rendered(REPORT, Form.GITHUB, "100% gone").split("\n") == [*COMMANDS, f"{missing}. Next: git fetch"]

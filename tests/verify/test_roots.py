@@ -103,7 +103,7 @@ TREES: dict[str, tuple[dict[str, str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_nested_application_or_kustomization_is_listed_once_per_chain_of_parents_that_deploys_it(
+def test_nested_application_or_kustomization_is_listed_once_for_each_way_in_which_it_is_deployed(
     case: str, tmp_path: Path
 ) -> None:
     files, expected = TREES[case]
@@ -150,7 +150,7 @@ NAMING = {
 
 
 @pytest.mark.parametrize("case", NAMING)
-def test_unknown_repo_url_counts_as_external_only_if_another_manifest_uses_the_git_remote_url(
+def test_unknown_repo_url_is_assumed_to_be_a_mirror_of_this_repo_unless_a_manifest_uses_the_real_url(
     case: str, tmp_path: Path
 ) -> None:
     """If no manifest uses the git remote's URL, an unknown URL may be a mirror or proxy of this repository."""

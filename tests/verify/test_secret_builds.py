@@ -106,7 +106,7 @@ def test_secret_that_would_not_be_decrypted_is_reported(
         (f"{OPTIONS} --enable-exec", None),
     ],
 )
-def test_ksops_requires_plugin_and_exec_flags_in_argo_cd_build_options(
+def test_verify_reports_ksops_if_argo_cd_lacks_the_enable_alpha_plugins_or_enable_exec_build_option(
     options: str, expected: tuple[str, Level, str] | None, tmp_path: Path
 ) -> None:
     """Without `--enable-alpha-plugins --enable-exec`, the ksops Secrets are silently omitted from the build.

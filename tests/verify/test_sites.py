@@ -48,7 +48,7 @@ def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str,
     ],
     ids=["cluster", "a-pool-that-kept-its-name", "argo-cd", "other-settings", "orchestrator", "application", "flux"],
 )
-def test_verify_assumes_two_management_clusters_if_two_applications_deploy_the_same_singleton_object(
+def test_verify_assumes_two_management_clusters_if_an_object_that_must_be_unique_is_deployed_twice(
     kind: str, each: str, more: dict[str, str], expected: bool, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": each for side in SIDES}
@@ -92,7 +92,7 @@ def test_applications_with_the_same_parent_application_are_assumed_to_target_the
     assert twice(written(tmp_path, files | roots("argo")))
 
 
-def test_top_level_applications_in_separate_folders_may_deploy_equally_named_clusters(tmp_path: Path) -> None:
+def test_same_cluster_name_is_not_a_duplicate_under_top_level_applications_in_separate_folders(tmp_path: Path) -> None:
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     files |= {f"{side}/root.yaml": application(side, f"path: clusters/{side}") for side in SIDES}
     assert not twice(written(tmp_path, files))
@@ -143,7 +143,9 @@ def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_firs
     assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/clusters/south/kustomization.yaml")
 
 
-def test_two_top_level_applications_with_different_files_of_one_folder_count_as_two_clusters(tmp_path: Path) -> None:
+def test_two_root_applications_that_include_different_files_of_a_folder_are_treated_as_separate_clusters(
+    tmp_path: Path,
+) -> None:
     files = {f"clusters/{side}.yaml": CLUSTER for side in SIDES}
     only = "    directory: {{include: {0}.yaml}}\n"
     files |= {f"roots/{side}.yaml": application(side, "path: clusters", only.format(side)) for side in SIDES}

@@ -16,7 +16,7 @@ KINDS = ("kind: TalosConfigTemplate\nmetadata", "kind: MachineDeployment\nmetada
 @pytest.mark.parametrize(
     ("version", "text"), [("v1.30.1", "must be v1.31 or newer for"), ("v1.37.1", "at most v1.36 is supported by")]
 )
-def test_incompatible_kubernetes_version_finding_cites_the_talos_version_line(
+def test_finding_about_an_unsupported_kubernetes_version_gives_the_file_and_line_of_the_talos_version(
     version: str, text: str, tmp_path: Path
 ) -> None:
     file = CLUSTER.replace("version: v1.36.1", f"version: {version}")
@@ -35,7 +35,7 @@ def test_invalid_talos_version_is_reported_at_its_line(tmp_path: Path) -> None:
     assert found.text == "talosVersion is 'latest', expected one like v1.13"
 
 
-def test_pool_whose_config_template_is_deployed_only_to_other_clusters_gives_one_version_finding(
+def test_talos_version_mismatch_is_reported_once_even_if_two_clusters_have_the_pools_config_template(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate exists only in two other clusters, which must not cause the same finding twice."""

@@ -291,7 +291,7 @@ def test_class_or_topology_change_that_rolls_out_several_pools_at_once_is_report
 
 
 @pytest.mark.thorough
-def test_unchanged_rollout_after_or_upgrade_concurrency_of_one_is_not_reported_as_parallel_rollout(
+def test_no_parallel_rollout_is_reported_if_rollout_after_is_unchanged_or_upgrade_concurrency_is_one(
     tmp_path: Path,
 ) -> None:
     """An existing `rollout.after` starts no rollout, and an upgrade concurrency of 1 upgrades one pool at a time."""

@@ -200,7 +200,7 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_patch_turns_numeric_annotations_into_strings_and_labels_too_if_it_has_a_target(
+def test_patch_converts_numbers_to_strings_in_annotations_always_and_in_labels_only_with_a_target(
     target: Any, labels: Any
 ) -> None:
     patch = entry(
@@ -210,7 +210,7 @@ def test_patch_turns_numeric_annotations_into_strings_and_labels_too_if_it_has_a
     assert found.plain["metadata"] == {"name": "x", "annotations": {"a": "5"}, "labels": labels}
 
 
-def test_patch_for_a_previous_name_shared_by_two_objects_is_ambiguous() -> None:
+def test_patch_is_rejected_as_ambiguous_if_two_objects_had_its_target_name_before_being_renamed() -> None:
     """Two objects had the same name before two overlays gave them different prefixes, so a patch for that name is
     ambiguous.
     """

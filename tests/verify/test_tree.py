@@ -85,7 +85,7 @@ def test_every_folder_counts_as_deployed_if_no_application_deploys_cluster_api_o
     assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
-def test_unreferenced_folders_count_as_unused_once_an_application_deploys_cluster_api_objects(
+def test_if_an_application_deploys_cluster_api_objects_then_unreferenced_folders_count_as_not_deployed(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     """The folder that holds the top-level Application still counts as deployed, because it is bootstrapped manually."""

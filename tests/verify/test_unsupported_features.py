@@ -54,7 +54,7 @@ def test_unsupported_kustomize_feature_is_an_error_only_if_it_may_change_a_clust
     assert others.problems == [], "none of its objects is judged"
 
 
-def test_name_prefix_is_reported_as_unsupported_if_a_base_kustomization_uses_the_configurations_key(
+def test_kustomize_name_prefix_is_reported_as_unsupported_if_a_base_has_custom_transformer_configs(
     tmp_path: Path,
 ) -> None:
     base = {f"base/{name}": text for name, text in FILES.items()}

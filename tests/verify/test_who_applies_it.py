@@ -43,7 +43,7 @@ def test_namespace_overridden_by_kustomize_is_an_error_only_for_cluster_api_and_
     ],
     ids=["somebody's", "a-cluster", "of-a-component"],
 )
-def test_cluster_file_missing_from_its_kustomization_gives_a_warning_except_in_a_kustomize_component(
+def test_verify_warns_about_a_cluster_manifest_that_its_kustomization_omits_unless_it_is_a_component(
     folder: str, item: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = KUSTOMIZED | {"part/kustomization.yaml": folder, "part/all.yaml": OTHER.format("y"), "part/z.yaml": item}
@@ -81,7 +81,7 @@ def test_object_defined_in_two_files_is_reported_as_a_duplicate_in_the_second_fi
     assert f"is also in {tmp_path}/a.yaml:1" in found
 
 
-def test_two_manifests_with_the_same_unsubstituted_variable_as_name_are_not_reported_as_duplicates(
+def test_two_manifests_are_not_duplicates_if_their_shared_name_is_an_unsubstituted_variable(
     tmp_path: Path,
 ) -> None:
     template = CLASSY.replace("classy", "'${CLUSTER_NAME}'")

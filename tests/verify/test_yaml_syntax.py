@@ -56,7 +56,7 @@ def test_error_for_a_value_that_does_not_match_its_tag_quotes_only_the_first_40_
     assert refused(f"!!int {'x' * 50}") == (1, f"'{'x' * 40}' is not a valid int")
 
 
-def test_value_is_located_at_the_line_of_its_key_or_list_item() -> None:
+def test_line_number_of_a_yaml_value_is_that_of_its_key_or_list_item() -> None:
     """The `before` argument offsets all line numbers, as is needed for a patch embedded in a manifest."""
     node = one("a:\n  'x'\nb:\n- 1\n-\n  - 2\nc: &c\n  d: 1\ne:\n  *c\n", before=10)
     paths: list[tuple[str | int, ...]] = [("a",), ("b",), ("b", 0), ("b", 1), ("b", 1, 0), ("c", "d"), ("e",)]

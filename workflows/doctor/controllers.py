@@ -15,7 +15,7 @@ CONFIG_MAP_NAME = "workflow-controller-configmap"
 
 @dataclass(frozen=True, slots=True)
 class Controller:
-    """One workflow controller. The methods raise Malformed for settings that cannot be read."""
+    """The settings of one Argo Workflows controller. The methods raise Malformed if a setting cannot be parsed."""
 
     deployment: Object
     config_map: Object
@@ -65,7 +65,7 @@ def container_of(deployment: Object, image: str) -> Object | None:
 
 
 def config_map_of(deployment: Object) -> tuple[str, str]:
-    """Return the namespace and name of the controller's ConfigMap."""
+    """Return the namespace and name of the Argo workflow controller's ConfigMap."""
     return _own_namespace(deployment), option(deployment, "configmap") or CONFIG_MAP_NAME
 
 

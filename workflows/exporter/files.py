@@ -1,6 +1,7 @@
-"""Write the exported files, or compare them with those on disk. Files without the generated header are not overwritten.
+"""Write the exported files, or compare them with those on disk.
 
-A user's kustomization is checked, and the entries to add and those that name missing files are reported.
+Files without the generated header are not overwritten. For a kustomization that the user maintains, report which
+entries must be added and which entries name missing files.
 """
 
 import os
@@ -41,9 +42,10 @@ from workflows.site.model import as_site
 from workflows.yamls import plain as yamls
 
 Kustomizations = dict[PurePosixPath, tuple[PurePosixPath, Manifest]]
-"""The kustomization files that the user maintains, each as (path, content).
+"""The kustomization files that the user maintains, as a mapping from default path to (actual path, content).
 
-The key is the path that `export` would use for the kustomization in the same folder.
+The default path is the one that `export` would use for that folder's kustomization. The user's file may have another
+name, such as `kustomization.yml`.
 """
 
 
@@ -128,7 +130,7 @@ def export(
 ) -> Exported:
     """Write the manifests of `site` to the folder `overlay/` in `root`, as `capi-rollout export` does.
 
-    This imports the files of `python` hooks, also with `check`.
+    The source files of `python` hooks are imported, and so executed, even if `check` is true.
 
     Args:
         site: The configuration, or the path of its file.
@@ -261,8 +263,8 @@ def _is_renamed(image: str, hand_written: Kustomizations) -> bool:
 def _hook_placeholders(site: Site, texts: dict[PurePosixPath, str], hand_written: Kustomizations) -> Iterator[str]:
     """Yield a warning for each hook whose image is a placeholder at example.org.
 
-    The images are read from the exported WorkflowTemplate's YAML, because building that template again would import the
-    user's hook files again.
+    The images are read from the exported YAML. Rebuilding the WorkflowTemplate to get them would import the user's hook
+    files a second time.
     """
     if not site.has_hooks:
         return

@@ -22,8 +22,9 @@ the binding's name.
 
 
 def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
-    """Yield the notes to print after an export: manual kubectl steps that `changes` require, and likely typos in pool
-    names.
+    """Yield the notes about the gate that the `export` command prints after it writes the manifests.
+
+    They give the kubectl commands to run by hand for the changed files, and point out likely typos in pool names.
     """
     for change in changes:
         if change.path.name == CRD_FILE and change.old is None:

@@ -30,7 +30,10 @@ ExportedPatches = Callable[[Cluster, Pool], Sequence[str] | None]
 
 
 class BadPatches(SiteError):
-    """The patches would break a machine, or cause an unintended replacement. Nothing was written."""
+    """Raised if Talos config patches would break a machine or cause an unintended replacement.
+
+    `export` then writes nothing.
+    """
 
     def __init__(self, problems: Sequence[str]) -> None:
         first = f"Talos patches: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."

@@ -29,7 +29,10 @@ class Author:
 
 
 def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
-    """Return the RolloutPermit as `gate open` writes it: with an override that opens the gate for each of `targets`."""
+    """Return the RolloutPermit as `gate open` writes it, with an override added for each of `targets`.
+
+    An override lets machines be removed without a permit from a run.
+    """
     overrides = dict(mapping(dict(gate.stored), "status", "overrides"))
     for target in targets:
         limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}

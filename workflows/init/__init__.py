@@ -1,7 +1,6 @@
-"""`init`: write the first rollout.yaml, from the management cluster or from flags.
+"""The `init` command, which writes the first rollout.yaml from the management cluster or from flags.
 
-found     reads the Clusters and Argo's settings
-advice    decides which Clusters can be gated, and which strategy edits they need
-register  creates the RolloutPermit CRD: the only write to the cluster
-text      renders the file
+The module `found` reads the Clusters and Argo's settings. `advice` decides which Clusters can be gated, and which
+strategy edits they need. `register` creates the RolloutPermit CRD, which is the only write to the cluster. `text`
+renders the file.
 """

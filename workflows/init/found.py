@@ -29,15 +29,19 @@ class Cluster:
     namespace: str
     name: str
     machines: tuple[Kind, ...]
-    """Infrastructure machine kinds, the control plane's first. Empty for an unsupported Cluster."""
+    """The Cluster's infrastructure machine kinds, starting with the kind that the control plane uses.
+
+    Empty for an unsupported Cluster.
+    """
     enforce: bool = True
     notes: tuple[str, ...] = ()
     """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
     provider: str = registry.DEFAULT
     service_account: str | None = None
-    """The control-plane provider's ServiceAccount, if the gate needs it and it differs from the default.
+    """The value for `controlPlaneServiceAccount` in the generated config file: the ServiceAccount that the
+    control-plane provider runs as.
 
-    Otherwise None.
+    None if it is the provider's default, or if the admission gate does not need it.
     """
     talos: talosctl.Release = talosctl.TESTED
     """The newest Talos version of this Cluster, used to choose the talosctl image tag.

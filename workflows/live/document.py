@@ -46,11 +46,14 @@ class RunStatus(Document):
     sentence: str
     """Status message: the result, or why the run has not started."""
     reason: str = ""
-    """The run's status message (`sentence`) without the shell commands that pause the rollout."""
+    """The same status message as in `sentence`, but without the suggested commands for pausing the rollout."""
     updated: int = 0
     """Number of machines updated in place during the run."""
     commands: tuple[str, ...] = ()
-    """Shell commands that would have paused the rollout when the run ended."""
+    """The shell commands for pausing the rollout that the run suggested when it ended.
+
+    They reflect the cluster's state at that time.
+    """
     suspended_for: SuspendedFor | None = None
     """Why the run is suspended; null if it is not.
 
@@ -70,7 +73,9 @@ class PoolStatus(Document):
     down: int
     """Number of replicas without an available machine."""
     allowed: int
-    """Number of machines in the pool's scope that may be unavailable (maxConcurrentUnavailable)."""
+    """Number of machines that may be unavailable (maxConcurrentUnavailable) in this pool's scope: the control plane, or
+    all workers together.
+    """
 
 
 class MachineStatus(Document):
@@ -94,7 +99,7 @@ class TimeLeft(Document):
     machines: int
     """Number of replacements that the estimate is based on."""
     source: Source
-    """The rollout whose machine replacement times the estimate is based on."""
+    """Whether the estimate uses the replacement times of the last rollout or of the current one so far."""
 
 
 class Status(Document):

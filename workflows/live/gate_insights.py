@@ -102,8 +102,8 @@ def _of_finding(finding: Finding) -> Insight:
 def _wrong_strategy(poll: Poll, turn: Turn, finding: Finding) -> Iterator[Insight]:
     """Warn that runs skip a pool because its rollout strategy is unsupported.
 
-    The warning appears while other pools still have to roll out. After that, `status` shows the preflight failure for
-    this pool.
+    The warning is shown only while other pools still have to roll out. Once they are done, `status` shows this pool's
+    preflight failure in its place.
     """
     if turn.pool in poll.parked:
         impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."

@@ -48,12 +48,12 @@ class ReplacementStatus(Document):
     cause: str
     """How the replacement began.
 
-    `permit`: a run permitted it. `unpermitted`: without a permit, such as by an override or a manual delete.
-    `inferred`: no run saw the old machine leave.
+    `permit`: a run permitted the removal. `unpermitted`: the machine was removed without a permit, for example by an
+    override or a manual delete. `inferred`: no run saw the removal, so it was deduced afterwards.
     """
     opened_at: datetime
     departed_at: datetime | None
-    """When the old machine left; null while the permit is unused."""
+    """When the old machine's removal began; null if it is permitted but has not begun."""
     successor: str
     """Name of the new Machine; empty until there is one."""
     in_place: bool
@@ -73,7 +73,7 @@ class GateStatus(Document):
 
     state: Liveness
     reason: str
-    """Why the gate is down or unverified."""
+    """Why the admission policy is not active (`state` is `down`) or could not be tested (`unverified`)."""
     pending: tuple[NextRemoval, ...]
     """The next removal of each pool, in rollout order. Empty if the gate is not working (`state` is `down`)."""
     overrides: tuple[OverrideStatus, ...]

@@ -20,7 +20,10 @@ class Level(StrEnum):
 
 
 class Insight(BaseModel):
-    """A condition that needs attention. Its text is stable while the condition lasts."""
+    """A notice about a condition that needs an operator's attention.
+
+    Its text does not change while the condition lasts.
+    """
 
     model_config = ConfigDict(
         frozen=True, use_attribute_docstrings=True, json_schema_serialization_defaults_required=True

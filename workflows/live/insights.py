@@ -31,15 +31,14 @@ from workflows.live.situation import Situation
 from workflows.live.suspended import suspended_in_argo
 
 UNWATCHED = timedelta(minutes=2)
-"""Time without a Lease renewal after which a run counts as not polling.
+"""How long a run may go without renewing its Lease before `status` reports that it has stopped polling.
 
-It renews every 15 s, but its pod may restart.
+A run renews the Lease every 15 s. The rest of the time allows for a pod restart.
 """
 SETTLES = timedelta(minutes=1)
-"""Time after a change of a machine's Ready condition during which a blocked control plane is not yet reported as a
-problem.
+"""How long `status` waits after a machine's Ready condition changes before it reports the control plane as blocked.
 
-The Talos provider finds a new etcd member up to 30 s after its Node is Ready.
+The Talos provider can take up to 30 s to find a new etcd member after its Node is Ready.
 """
 
 
@@ -105,8 +104,9 @@ def _late(now: Situation, machine: Machine, late: Delay, usual: timedelta | None
 
 
 def held_up(now: Situation) -> Iterator[Insight]:
-    """Warn if unhealthy etcd or components block the Talos provider, except during a replacement,
-    when that is normal.
+    """Warn if the Talos provider reports etcd or the control-plane components as unhealthy, which holds up a rollout.
+
+    There is no warning during a machine replacement, when that is normal.
     """
     for pool in now.poll.pools:
         machines = now.poll.snapshot.machines_in(pool)
@@ -203,10 +203,10 @@ def _unwatched(now: Situation) -> Iterator[Insight]:
 
 
 def _unwatched_since(now: Situation) -> datetime | None:
-    """Estimate since when machines have been replaced without a run to monitor them.
+    """Estimate when the rollout began to proceed without a run to monitor it.
 
-    Use the earliest Machine deletion or creation of this rollout that is still visible. If the last run ended after
-    that, use its end.
+    The estimate is the later of two times: the end of the last run, and the rollout's earliest Machine deletion or
+    creation that is still visible.
     """
     signs = []
     for pool in moving(now.poll.snapshot):
@@ -285,7 +285,7 @@ def in_passing(now: Situation) -> Iterator[Insight]:
 def _unreachable(now: Situation) -> Iterator[Insight]:
     """Warn if Cluster API cannot reach the workload cluster.
 
-    It keeps a Machine's last conditions for minutes afterwards.
+    The Machines do not show this at once: Cluster API keeps their last conditions for minutes.
     """
     cluster = now.poll.snapshot.cluster
     if is_unreachable(now.poll.snapshot):
@@ -301,8 +301,8 @@ def _unreachable(now: Situation) -> Iterator[Insight]:
 def unread(now: Situation) -> Iterator[Insight]:
     """Yield notices about information that is missing from the `status` output.
 
-    That is data that could not be read, an unsupported control plane, or ClusterClass pools that will get the new
-    version later.
+    There are three cases: data could not be read, the control plane is unsupported, or a ClusterClass pool has not been
+    given the new version yet.
     """
     for pool in (each for each in now.poll.pools if each.pending and not is_outdated(now.poll.snapshot, each)):
         impact = f"Its machines ({pool.replicas}) will be replaced too, and are not counted yet."

@@ -56,13 +56,14 @@ class Mode:
     provider: str = ""
     """The `controlPlaneProvider` from the installed WorkflowTemplate.
 
-    Empty if the template could not be read. `applied_to` then keeps the provider of the parameters that it is given.
+    Empty if the template could not be read, in which case the provider in the caller's parameters is used (see
+    `applied_to`).
     """
     from_template: bool = False
-    """True if the installed WorkflowTemplate could be read.
+    """True if the settings here, such as `checks`, `canary` and `exempt`, were read from the installed
+    WorkflowTemplate.
 
-    Only then do its settings, such as `checks`, `canary` and `exempt`, override the caller's parameters (see
-    `applied_to`).
+    Only then does `applied_to` copy them into the run parameters that it is given.
     """
     canary: str = ""
     exempt: tuple[str, ...] = ()
@@ -81,9 +82,10 @@ class Mode:
 
 
 def detect(cluster: ManagementCluster, run_namespace: str, asked: Parameters) -> Mode:
-    """Detect the Cluster's mode from the applied objects.
+    """Detect whether the Cluster is in enforce mode or watch mode, from the installed WorkflowTemplate and
+    RolloutPermit.
 
-    The config file (`asked`) is used only if the WorkflowTemplate cannot be read.
+    The config file's values (`asked`) are used only if the WorkflowTemplate cannot be read.
     """
     applied = _of_template(cluster, run_namespace, asked)
     mode = _mode(cluster, run_namespace, asked, applied)

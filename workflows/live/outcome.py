@@ -30,7 +30,7 @@ _ENDED = ("Succeeded", "Failed", "Error")
 
 
 class WorkflowSource(Protocol):
-    """A server to poll, and the clock that paces the polls."""
+    """The interface for waiting on a Workflow: a client that fetches it, and a clock for the pauses between polls."""
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object: ...
 
@@ -60,7 +60,10 @@ class Follower:
     _unreachable_since: datetime | None = None
 
     def to_the_end(self, timeout: timedelta | None) -> Result:
-        """Return the run's result, or Unfinished after `timeout` or a long outage."""
+        """Wait for the run to end, and return its result.
+
+        Return an `Unfinished` result if `timeout` passes or the API stays unreachable for too long.
+        """
         started = self.clock.now()
         while True:
             found = self._look()

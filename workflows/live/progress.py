@@ -90,10 +90,10 @@ class Usual:
 
     @property
     def deleting(self) -> timedelta | None:
-        """The typical time to delete a machine: the time from one new machine to the next, minus a machine's startup
-        time.
+        """The estimated time that deleting one machine takes.
 
-        None if either is unknown, or if replacements overlap.
+        It is the interval between two new machines minus the time that one takes to start. None if either is unknown,
+        or if replacements overlap.
         """
         turn, starting = self.pace.turn, self.pace.starting
         return turn - starting if turn and starting and turn > starting else None
@@ -211,7 +211,10 @@ def _after_control_plane(snapshot: Snapshot, pool: Pool, found: Mapping[Pool, Le
 
 
 def _left(poll: Poll, usual: Paces, pool: Pool) -> Left | None:
-    """Estimate one pool's remaining time. Return None without timings, or while a machine is stalled."""
+    """Estimate one pool's remaining rollout time.
+
+    Return None if its typical replacement time is unknown, or while a machine is stalled.
+    """
     found, machines = usual[pool.scope, pool.name], poll.snapshot.machines_in(pool)
     turn, starting = found.pace.turn, found.pace.starting
     if turn is None or starting is None:

@@ -21,10 +21,10 @@ from workflows.live.situation import Situation
 
 
 def replacements_of(now: Situation) -> tuple[Replacement, ...]:
-    """Return the unfinished machine replacements, oldest first, as inferred from the cluster's state.
+    """Return the unfinished machine replacements, oldest first.
 
-    The records in the RolloutPermit take precedence in two cases: a run is maintaining them, or the CLI could not read
-    the configured soak times and checks.
+    They are inferred from the cluster's state. The records stored in the RolloutPermit take precedence if a run is
+    keeping them up to date, or if the CLI could not read the configured soak times and checks.
     """
     found = {each.name: each for each in open_replacements(now.poll)}
     if now.is_supervised or not now.mode.from_template:
@@ -66,7 +66,7 @@ def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
 def holding_back(poll: Poll, turn: Turn) -> Replacement | None:
     """Return the unfinished machine replacement that blocks the pool's next removal, or None.
 
-    It is needed when the waits that the run has stored do not mention that replacement.
+    The CLI needs this because the reasons for waiting that the run has stored may not mention that replacement.
     """
     removals = (each for each in turn.allowed if each.loss is not Loss.NOTHING)
     return next((record for each in removals for record in holding(poll, turn.pool, each)), None)

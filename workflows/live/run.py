@@ -24,9 +24,9 @@ from workflows.terminal.person import SUBMITTED_BY
 STARTING = ("ContainerCreating", "PodInitializing")
 """Pod waiting reasons that are normal for a second or two while a step starts."""
 ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
-"""The names of the Workflow steps that a run cannot do without.
+"""The names of the Workflow steps that every run depends on.
 
-If the pod of one cannot start, the exit handler's pod probably cannot either.
+If one of these steps cannot start its pod, the exit handler probably cannot start its pod either.
 """
 HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
 """Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
@@ -101,8 +101,8 @@ class Run:
     def suspended_for(self) -> SuspendedFor | None:
         """The reason why the run is suspended, or None if it is not.
 
-        Waits for a health check and for a maintenance window look alike, except that the first has `[check]` at the end
-        of its message.
+        The Workflow is suspended in the same way for a health check and for a maintenance window. Only the suffix
+        `[check]` in the suspension's message distinguishes the two.
         """
         if self.suspended_in_argo:
             return SuspendedFor.MANUAL

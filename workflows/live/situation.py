@@ -41,7 +41,7 @@ class Watcher:
     """The holder of the Cluster's Lease."""
 
     run: str
-    """The holder's Workflow, as NAMESPACE/NAME/UID."""
+    """The Workflow that holds the Cluster's Lease, as NAMESPACE/NAME/UID."""
     looked_at: datetime | None
     """The time of the last Lease renewal, which happens every 15 s while the run polls."""
 
@@ -57,7 +57,10 @@ class Situation:
     ledger: LeaseState
     watcher: Watcher | None
     run: Run | None
-    """The Cluster's active run, else its next queued or latest one. None if there are no runs."""
+    """The run to report on: the Cluster's active run, or else the next queued run, or else the most recent one.
+
+    None if the Cluster has no runs.
+    """
     namespace: str
     """The namespace of the runs."""
     unread: tuple[str, ...]
@@ -88,7 +91,7 @@ class Situation:
 
     @property
     def is_supervised(self) -> bool:
-        """True if the active run has started supervising the rollout and stores its progress in the Lease."""
+        """True if a run is active and has begun to supervise the rollout, so that the Lease holds its progress."""
         return self.live is not None and is_under_way(self.ledger, self.live.uid)
 
     @cached_property
@@ -113,7 +116,7 @@ class Reader:
     namespace: str
     """The namespace of the Workflows."""
     name: str = ""
-    """The name of the run to follow. Empty for the latest."""
+    """The name of the Workflow to report on. If empty, the Cluster's latest run is used."""
     limits: tuple[Pace, ...] = ()
     """The rate limiters that apply to this reader's requests."""
     mode: Mode = field(default_factory=Mode)
@@ -213,14 +216,13 @@ def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run
 
 
 def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Return the run state with each pool's current spec as its new baseline, once all of the pool's replicas are
-    Ready.
+    """Return the run state with an updated record of each pool's spec, which is used to detect later changes.
 
-    A run ends when a pool is added or scaled up, but the CLI keeps watching. Until the baseline is updated, the added
-    machines may be down.
+    Unlike a run, the CLI keeps watching after a pool is added or scaled up. A pool's record is updated only once all
+    its replicas are Ready, so until then the added machines may be down.
 
-    At the `first` poll, no pool counts as newly added, because the state may come from a run that recorded only some of
-    the pools.
+    At the `first` poll, unrecorded pools are recorded at once and do not count as added. The state may come from a run
+    that covered only some pools.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -230,7 +232,7 @@ def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *
 
 
 def _with_templates(memory: RunState, snapshot: Snapshot, ledger: LeaseState, run: Run | None) -> RunState:
-    """Return the run state with each pool's baseline machine template set to the one that the active run started with.
+    """Return the run state, updated with the machine template that each pool had when the active run started.
 
     If no run has started, the pools' current templates are used.
     """
@@ -244,10 +246,10 @@ def _with_templates(memory: RunState, snapshot: Snapshot, ledger: LeaseState, ru
 
 
 def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunState:
-    """Return `memory` with the active run's reasons for waiting, copied from the Lease.
+    """Return the run state (`memory`) with the active run's reasons for waiting filled in from the Lease.
 
-    The reasons are soak time, health checks, approvals and windows. The CLI copies them because only the run's pods can
-    evaluate them all.
+    A run may wait for soak time, health checks, approvals or windows. The CLI cannot evaluate all of these itself, so
+    it shows what the run's pods have stored.
     """
     if run and run.live and (own := ledger.progress) and is_under_way(ledger, run.uid):
         if own.waited != memory.waited:
@@ -259,10 +261,10 @@ def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunSta
 
 
 def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
-    """Return the run state with its `suspended` waits updated from the Argo Workflow.
+    """Return the run state updated with whether the run's Workflow is suspended in Argo.
 
-    Each gated pool gets one if the Workflow is suspended, and none otherwise. The copy in the Lease is ignored, because
-    it lags and is missing while the run has no pod.
+    If it is, each gated pool gets a `suspended` entry in `waits`. Such entries from the Lease are dropped, because they
+    lag and are missing while the run has no pod.
     """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")
@@ -275,9 +277,10 @@ def _is_whole(pool: Pool, snapshot: Snapshot) -> bool:
 
 
 def _parameters(asked: Parameters, run: Run | None) -> Parameters:
-    """Return the CLI's parameters `asked`, overridden by the budgets, timeouts and other arguments of the run.
+    """Combine the parameters given to the CLI (`asked`) with the arguments of the run's Workflow.
 
-    The Cluster and the scope always come from `asked`, as do the values that the run does not set.
+    The run's arguments, such as budgets and timeouts, take precedence where they are set. The Cluster and the scope
+    always come from `asked`.
     """
     if run is None:
         return asked

@@ -20,10 +20,9 @@ ConfigMaps = Callable[[str], Object | None]
 def applied_values(
     template: Object, namespace: str, cluster: str, config_maps: ConfigMaps = lambda _: None
 ) -> Mapping[str, str]:
-    """Return the run parameters that the installed WorkflowTemplate gives a cluster: its defaults, overridden by that
-    cluster's own values.
+    """Return a cluster's run parameters, as set in the installed WorkflowTemplate.
 
-    Raises BadInput or Malformed.
+    Values that are set for this cluster override the template's defaults. Raises BadInput or Malformed.
     """
     values = {text(row, "name"): text(row, "value") for row in items(template, "spec", "arguments", "parameters")}
     inputs = (row for step in items(template, "spec", "templates") for row in items(step, "inputs", "parameters"))

@@ -11,8 +11,9 @@ ROLE = "capi-rollout-checks"
 
 
 def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
-    """Return the names of the Secrets that the PodDisruptionBudget precondition and, if `of_checks` is true, the health
-    checks use.
+    """Return the names of the Secrets that the health checks and the PodDisruptionBudget precondition use.
+
+    If `of_checks` is false, leave out those of the health checks.
     """
     budgets = site.preconditions.disruption_budgets
     names = {check.source.secret for _, check in _all(site) if check.source.secret and of_checks}

@@ -189,7 +189,8 @@ def _returns_a_value(node: ast.AST) -> bool:
 def _escaped(source: str) -> str:
     """Rewrite each `{{` and `$$` in Python source, because Argo and Kubernetes would alter them.
 
-    Each is replaced by the first equivalent that leaves the syntax tree unchanged, such as `{ {` or an escape sequence.
+    Several other spellings are tried, such as `{ {` or an escape sequence. The first that leaves the syntax tree
+    unchanged is used.
     """
     tree = ast.dump(ast.parse(source))
     while found := _REWRITTEN.search(source):

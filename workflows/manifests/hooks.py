@@ -32,16 +32,17 @@ _ONLY_IN = {
     "prepared": Phase.AFTER_MACHINE,
     "outcome": Phase.AFTER_ROLLOUT,
 }
-"""The hook inputs that are set in only one hook phase, each mapped to that phase.
+"""Maps a hook input to the only phase in which it has a value, such as `outcome` to `afterRollout`.
 
-They are empty in all other phases.
+The input is empty in all other phases.
 """
 
 
 def templates(site: Site) -> list[Manifest]:
-    """Return the Argo templates of the hooks, to append to the WorkflowTemplate after `pinned()` has processed it.
+    """Return the Argo templates of the hooks.
 
-    The hook files are imported unless the Site disables that. Raises SiteError if a hook cannot be imported or used.
+    Append them to the WorkflowTemplate only after `pinned()` has overridden Argo's `workflowDefaults` in it. The hook
+    files are imported unless the Site disables that. Raises SiteError if a hook cannot be imported or used.
     """
     loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
     found = []
@@ -170,7 +171,10 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
 
 
 def _reference(phase: Phase, hook: Hook) -> Manifest:
-    """Return a Steps template that wraps a `templateRef` hook, because a step cannot have its own retry strategy."""
+    """Return a Steps template whose only step calls the hook's `templateRef`.
+
+    This wrapper holds the hook's retry strategy, which Argo does not allow on a step.
+    """
     assert hook.template_ref
     names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
     step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
@@ -240,9 +244,9 @@ def images_in(template: Manifest) -> Iterator[str]:
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
-    """Raise Unusable if the template names a ServiceAccount other than the hook's.
+    """Raise Unusable if a hook's template names a different ServiceAccount than the config file sets for that hook.
 
-    RBAC and `doctor` use only the one in the config file.
+    The exported RBAC and the `doctor` command consider only the ServiceAccount in the config file.
     """
     for account in accounts_in(template):
         if account in RESERVED_ACCOUNTS:

@@ -1,8 +1,8 @@
-"""Build Hera objects that do not depend on the calling program's use of Hera.
+"""Build Hera objects that are unaffected by how the calling program uses Hera.
 
-Hera has two kinds of ambient state. Its `with` blocks live in context variables, which `isolated` hides. The class
-defaults and pre-build hooks of `global_config` are keyed by exact class, so they do not apply to the subclasses here.
-Nothing global is modified, so other threads are unaffected.
+The caller's open `with Workflow(...)` blocks live in context variables, which `isolated` hides. Defaults and pre-build
+hooks in Hera's `global_config` apply only to an exact class, so this module uses subclasses. Nothing global is
+modified, so other threads are unaffected.
 """
 
 from collections.abc import Callable
@@ -19,7 +19,9 @@ T = TypeVar("T")
 
 
 def isolated(build: Callable[P, T]) -> Callable[P, T]:
-    """Run `build` outside the caller's `with Workflow(...)`, `with Steps(...)` and `with DAG(...)` blocks."""
+    """Wrap `build` so that the Hera objects it creates are not added to a `with Workflow(...)`, `with Steps(...)` or
+    `with DAG(...)` block of the caller.
+    """
 
     @wraps(build)
     def run(*args: P.args, **kwargs: P.kwargs) -> T:

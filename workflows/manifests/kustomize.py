@@ -106,7 +106,10 @@ def with_pin(text: str, image: Image) -> str:
 
 
 def lacking(wanted: Manifest, found: Manifest) -> Manifest:
-    """Return the list entries of `wanted` that `found` lacks, under their keys. Empty if nothing is missing."""
+    """Compare two kustomizations, and return the list entries that are in `wanted` but not in `found`.
+
+    The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
+    """
     there = _lists(found)
     return _without_empty({key: _lacking(entries, there.get(key, [])) for key, entries in _lists(wanted).items()})
 

@@ -1,7 +1,7 @@
 """Optional alerts for the Prometheus Operator, and a dashboard for Grafana's sidecar.
 
-They use the metrics of Argo's controller and of kube-state-metrics, which covers Leases by default and Machines through
-Cluster API's configuration for it. Held rollouts are detected from API server metrics.
+They use metrics from Argo's controller and from kube-state-metrics. The latter reports Leases by default, and Machines
+if it has Cluster API's configuration. A rollout that the gate blocks is detected from API server metrics.
 """
 
 import json
@@ -32,7 +32,7 @@ It includes the dry-run writes that test the gate.
 FORBIDDEN = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
 """PromQL selector for Machine and MachineSet requests that the API server rejected with 403.
 
-It excludes the gate's dry-run tests, but cannot distinguish clusters.
+It does not count the dry-run requests that test the admission gate. It cannot be limited to one workload cluster.
 """
 
 

@@ -37,7 +37,8 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
     """Yield RBAC rules to list a cluster's bootstrap and infrastructure templates, which all preconditions need.
 
-    If the control plane's kind is unsupported, KubeadmConfigTemplates are allowed, because its workers may use kubeadm.
+    If the control plane's kind is unsupported, the rule covers KubeadmConfigTemplates, because the workers may still
+    use kubeadm.
     """
     adapter = site.adapter_of(cluster)
     yield Rule(BOOTSTRAP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST)

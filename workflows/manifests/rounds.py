@@ -16,16 +16,17 @@ _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
 _PREFIX = "inputs.parameters.id + ' '"
 _LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""The Argo expression for the number of iterations of the `withSequence` loop, which runs once per replaced machine.
+"""The Argo expression for the length of the `withSequence` loop that has one iteration per replaced machine.
 
-Argo re-evaluates it at each reconciliation. Each iteration that finds a machine to replace raises the number by one.
+The loop grows while it runs: an iteration that finds a machine to replace adds one more, and Argo re-evaluates the
+expression at each reconciliation.
 """
 
 
 def rounds(site: Site) -> Steps:
-    """Return the Argo template that loops once per replaced machine.
+    """Return the Argo template that adds one group of steps to the Workflow for each machine being replaced.
 
-    The loop runs beside the step that supervises the rollout, and stops when that step ends.
+    It runs in parallel with the step that supervises the rollout, and stops when that step ends.
     """
     one = _round(site)
     with Steps(name=ROUNDS, inputs=inputs("id", "scope"), parallelism=1) as sequence:
@@ -71,8 +72,8 @@ def _machine(site: Site, found: list[str]) -> Steps:
     def hooks(phase: Phase, after: Stage) -> None:
         """Add the Argo step that runs the hooks of `phase`.
 
-        Its argument is an output of the preceding step, `after`. If that step did not run, it comes from the template's
-        inputs.
+        The hooks get their input from an output of the preceding step, `after`. If that step did not run, they get it
+        from the enclosing template's input parameters.
         """
         call = output_of(after, phase.template)
         if phase in _BEFORE:

@@ -22,7 +22,8 @@ def differs(site: Site, knob: ParameterSpec) -> bool:
 
 
 def site_values(site: Site) -> str:
-    """Return the `siteValues` YAML: the run parameters set in the config file, or "" if it sets none.
+    """Return the run parameters that the config file sets, as YAML for the step input `siteValues`. Empty if it sets
+    none.
 
     The steps use these values for the parameters that a run leaves unset.
     """

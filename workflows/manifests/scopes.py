@@ -1,7 +1,7 @@
-"""The Argo templates that roll out one scope (control plane or workers) in enforce mode.
+"""The Argo templates that roll out the control plane or the workers in enforce mode.
 
-They run the supervising step in parallel with the per-machine steps, queue for the fleet's semaphore, and handle waits
-such as approvals.
+They run the step that grants permits, in parallel with the steps that show each machine's replacement. They also queue
+for the `maxConcurrentClusters` semaphore, and handle waits such as approvals.
 """
 
 from dataclasses import dataclass

@@ -1,7 +1,8 @@
-"""The ConfigMaps that Argo's controller reads: the semaphore, and per-cluster run parameters for large fleets.
+"""Build the ConfigMaps that Argo's controller reads.
 
-With few clusters, the parameters are embedded in the WorkflowTemplate instead. Argo then copies them into every
-Workflow and pod.
+One is the semaphore that limits concurrent rollouts. The others hold each cluster's run parameters, and exist only for
+large fleets. With few clusters, the parameters are embedded in the WorkflowTemplate, from which Argo copies them into
+every Workflow and pod.
 """
 
 import json
@@ -30,7 +31,9 @@ _READ_BY_ARGO = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
 
 def are_separate(site: Site) -> bool:
-    """Return whether the run parameters are exported as one ConfigMap per cluster instead of inline."""
+    """Return whether each cluster's run parameters are exported in their own ConfigMap instead of inside the
+    WorkflowTemplate.
+    """
     if len(site.notify_secrets) > MOUNTED_SECRETS:
         return True
     # Measuring the JSON is quick, and keeps the ConfigMaps wherever an earlier release exported them.
@@ -68,9 +71,9 @@ def config_maps(site: Site) -> list[Manifest]:
 
 
 def of_unlisted(site: Site) -> dict[str, str]:
-    """Return the default step inputs, which are used if a cluster's settings ConfigMap is missing.
+    """Return the step inputs for a cluster whose settings ConfigMap is missing.
 
-    Remediation is off in these defaults, because the missing ConfigMap might have disabled it.
+    These are the defaults, but with remediation turned off, because the cluster's own settings may forbid it.
     """
     return _inputs(values_by_cluster(site)[""] | {"maxRemediations": "0"})
 

@@ -26,8 +26,8 @@ class _Verbatim(str):
 def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
     """Return the run parameters of all clusters as YAML.
 
-    `values` holds each cluster's parameters under NAMESPACE/NAME, and the defaults under "". `same_soak` names the
-    clusters that inherit the global soak time, which is written only once, as a YAML anchor.
+    `values` maps NAMESPACE/NAME to that cluster's parameters, and "" to the defaults. `same_soak` names the clusters
+    that inherit the global soak time. They share it through a YAML anchor, so that it is written only once.
     """
     document = {
         cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}

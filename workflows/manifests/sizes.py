@@ -21,9 +21,10 @@ ENVIRONMENT = 92 * KIB
 Argo Events passes it to its pod as base64 in one environment variable, which Linux limits to 128 KiB.
 """
 SETTINGS = 32 * KIB
-"""The size limit for one cluster's settings, which must fit into an environment variable.
+"""The size limit for one cluster's settings.
 
-Argo puts a step's inputs into that variable twice, once with doubly escaped quotes.
+Argo passes a step's inputs to its pod in one environment variable of limited size. That variable holds two copies of
+the settings, one with doubly escaped quotes.
 """
 EXPRESSION = 100_000
 """Maximum length of one CEL expression, in characters."""

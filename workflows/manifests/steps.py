@@ -38,9 +38,9 @@ OWN = {
     "workflowNamespace": "{{workflow.namespace}}",
     "workflowUid": "{{workflow.uid}}",
 }
-"""The step parameters that the WorkflowTemplate supplies, as opposed to the user.
+"""The step parameters whose values the WorkflowTemplate fills in itself, such as the Workflow's name.
 
-The pod's Node name comes from the downward API.
+The pod's Node name is not among them: it comes from the downward API.
 """
 
 _AGAIN = ", ".join(str(int(code)) for code in RETRIED)
@@ -62,7 +62,10 @@ Argo counts only the pods that exist, so it would otherwise ignore the work stil
 
 
 class _Verb(ScriptConstructor):
-    """A script constructor that runs a `guards` subcommand, so that the image does not need Hera."""
+    """A Hera script constructor for steps that run `python -m guards SUBCOMMAND`.
+
+    The step image then does not need Hera.
+    """
 
     def generate_source(self, instance: HeraScript) -> str:
         return "{{inputs.parameters}}"

@@ -40,8 +40,10 @@ def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable
 
 
 def to_pause(poll: Poll) -> tuple[Pool, ...]:
-    """Return the pools to pause: those that are rolling out in a scope whose budget is exceeded (rules G1, G2, G5),
-    unless the gate already holds them.
+    """Return the pools to pause because too many machines are unavailable (rules G1, G2, G5).
+
+    These are the pools that are rolling out and belong to the exceeded budget. Pools whose removals the gate already
+    blocks are left out.
     """
     snapshot = poll.snapshot
     if is_unreachable(snapshot) or poll.memory.jumping_since is not None:

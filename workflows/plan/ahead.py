@@ -52,18 +52,16 @@ class Ahead:
     now: Situation
     """The cluster's current state, or its predicted state after the commits."""
     result: Result
-    """The result that a run's preflight check would give for the current or predicted cluster state
-    (the field `now`).
-    """
+    """The result that preflight would give if a run started in the cluster state that `plan` is previewing."""
     refusals: tuple[Finding, ...]
     manages_itself: bool | None
     """True if the cluster is its own management cluster. None if the Nodes cannot be read."""
     commits: str = ""
-    """The git range that is assumed to be applied. Empty if none."""
+    """The git range that `plan` previews, as if its commits were already applied. Empty if there is none."""
     written: tuple[Insight, ...] = ()
     """Problems found in the manifests of the git range that is being previewed."""
     elsewhere: tuple[str, ...] = ()
-    """Pools that the commits change outside this Cluster."""
+    """The pools of other Clusters that are also changed by the commits being previewed."""
     credential_ends: datetime | None = None
     """Expiry of the caller's client certificate, if known."""
     removals: tuple[Removal, ...] = ()
@@ -73,9 +71,9 @@ class Ahead:
     deadline: timedelta = _DEFAULT_DEADLINE
     """The maximum duration of a run."""
     exempt: tuple[Change, ...] = ()
-    """The previewed commits' changes to MachineDeployments that are exempt from the gate.
+    """The changes that the previewed commits make to MachineDeployments that are exempt from the gate.
 
-    They are listed separately because polling skips those pools.
+    They need their own field because the snapshot of the live cluster leaves out exempt pools.
     """
 
     @property
@@ -86,10 +84,10 @@ class Ahead:
 def look_ahead(
     reader: Reader, parameters: Parameters, files: "Files | None" = None, deadline: str = RUN_DEADLINE
 ) -> Ahead:
-    """Poll the cluster and predict the preflight result of a run with `parameters`, as if the commits analyzed in
-    `files` were applied.
+    """Poll the cluster and predict the preflight result of a run with `parameters`.
 
-    `reader` must read all pools. `deadline` is used if the installed WorkflowTemplate sets none. Raises KubeError or
+    `files` is an optional analysis of Git commits, which the prediction treats as already applied. `reader` must be set
+    up to read all pools. `deadline` is used if the installed WorkflowTemplate sets none. Raises KubeError or
     Unreadable.
     """
     now = reader.poll()
@@ -148,8 +146,8 @@ def _deadline(cluster: ManagementCluster, namespace: str, configured: str) -> ti
 def _removals(snapshot: Snapshot, written: list[Removal]) -> Iterator[Removal]:
     """Yield the pools that are scaled down or deleted, with their current machine counts from the live cluster.
 
-    `written` holds those found in the git manifests. One that is not in the snapshot, such as a pool of another kind,
-    keeps the counts from its manifest.
+    `written` lists the scale-downs and deletions found in git. If such a pool is not in the snapshot, for example
+    because it is of another kind, the counts from its manifest are used.
     """
     left = {(each.kind, each.name): each for each in written}
     for pool in snapshot.pools:
@@ -187,7 +185,10 @@ def _unread(files: "Files", snapshot: Snapshot) -> Iterator[str]:
 
 
 def _here(by_place: "Mapping[Place, Sequence[T]]", cluster: ClusterFacts) -> Iterator[T]:
-    """Yield the entries that belong to this Cluster. An entry without a cluster name or namespace matches any."""
+    """Yield the items that `by_place` lists for this Cluster.
+
+    Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.
+    """
     for place, changes in by_place.items():
         if place.cluster in ("", cluster.name) and place.namespace in ("", cluster.namespace):
             yield from changes

@@ -84,8 +84,8 @@ def _why(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
 def is_comparable(item: Object, old: Object) -> bool:
     """Return whether the old and new manifests of a control plane can be compared field by field.
 
-    Normally both must have the same API version. The exception is a provider whose adapter compares templates and
-    bootstrap configs itself (`compares_origins`).
+    The control plane's kind must be supported. Both manifests must also have the same API version, unless the
+    provider's adapter sets `compares_origins`.
     """
     return item.adapter is not None and (item.adapter.compares_origins or item.version == old.version)
 
@@ -107,7 +107,9 @@ def _fields(adapter: Adapter) -> tuple[Path, ...]:
 
 
 def _templates(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
-    """Yield the paths that differ in each template that the pool now references under a new name."""
+    """Compare each template that the pool now references under a new name with the old template, and yield the changed
+    field paths.
+    """
     names = {reference.kind: reference for reference in references_of(old)}
     for reference in references_of(item):
         was = names.get(reference.kind)
@@ -143,8 +145,9 @@ def _without(item: Object, root: Path, exempt: tuple[Path, ...]) -> dict[str, An
 
 
 def _paths(new: Object, old: Object, root: tuple[str, ...], of: str) -> Iterator[str]:
-    """Yield the differing paths below `root`, without values and cut at the first list index, because a patch may hold
-    secrets.
+    """Yield the paths of the fields below `root` that differ between two manifests.
+
+    Values are omitted and each path ends at its first list index, because a Talos patch may hold secrets.
     """
     for path, _ in changes.differences(new, old):
         if f"{path}.".startswith(".".join(root)) or ".".join(root).startswith(f"{path}."):

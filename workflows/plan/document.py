@@ -51,7 +51,9 @@ class PoolPlan(Document):
     under_way: tuple[str, ...]
     """Machines that are being replaced now."""
     exempt: bool = False
-    """True if the pool rolls out without permits, by its own strategy."""
+    """True if the pool is exempt from the gate: it needs no permits, and only its Cluster API rollout strategy limits
+    it.
+    """
 
 
 class PoolRemoval(Document):
@@ -95,7 +97,7 @@ class Plan(Document):
     """
     insights: tuple[Insight, ...]
     enforced: bool = False
-    """True if the gate holds each machine until a run permits its removal."""
+    """True in enforce mode, in which the admission policy blocks each machine's removal until a run permits it."""
     gate: GateStatus | None = None
     """The gate's state, as `status` reports it. None in watch mode or if no cluster was queried."""
     removals: tuple[PoolRemoval, ...] = ()
@@ -155,7 +157,7 @@ class Commits(Document):
     unread: tuple[str, ...] = ()
     """Changes that may replace machines but that `plan` could not evaluate.
 
-    The commits are known to affect no machine only if both this list and `clusters` are empty.
+    If this list is not empty, the commits may affect machines even if `clusters` is empty.
     """
 
 

@@ -18,7 +18,8 @@ from workflows.verify.tree import Tree
 def enforced(after: Tree, before: Tree, places: Iterable[Place]) -> dict[Place, tuple[str, ...]]:
     """Return the `workerOrder` setting of each cluster that is in enforce mode both before and after the commits.
 
-    A cluster for which these commits turn on enforce mode is left out, because its gate may be applied too late.
+    If the commits themselves turn on enforce mode for a cluster, it is left out: its rollout could start before its
+    gate is installed.
     """
     both = _gated_places(after) & _gated_places(before)
     return {place: names_in(after, place, "workerOrder") for place in places if place in both}

@@ -5,8 +5,8 @@ from guards.parameters import Scope
 
 
 def is_settled(pool: Pool, going: tuple[Machine, ...]) -> bool:
-    """Return whether the replacement order is known.
+    """Return whether the order in which the machines in `going` will be replaced can be predicted.
 
-    With several old MachineSets, it is unknown which shrinks first.
+    It cannot if they belong to several old MachineSets, because any of those may shrink first.
     """
     return pool.scope is Scope.CONTROL_PLANE or len({machine.outdated for machine in going}) < 2

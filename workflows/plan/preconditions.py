@@ -29,11 +29,11 @@ _LOCAL = (Probe.REFERENCES, Probe.HOSTS)
 
 
 def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot, *, applied: bool) -> Snapshot:
-    """Run the precondition probes, and return the snapshot with their results.
+    """Evaluate the preconditions, and return the snapshot with their results.
 
-    Probes that need only the management cluster or a local talosctl run even if they are not enabled. The probes may
-    read the Secrets named in `parameters` only if `applied` is true, which means that `parameters` come from the
-    installed WorkflowTemplate.
+    Those that need only the management cluster or a local talosctl are evaluated even if they are not enabled.
+    `applied` means that `parameters` come from the installed WorkflowTemplate. Only then may the Secrets that they name
+    be read.
     """
     secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
     probes = dict.fromkeys((*_LOCAL, *_with_talosctl(), *parse_probes(parameters.preconditions)))

@@ -34,10 +34,10 @@ def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]])
 
 
 def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
-    """Return the notices computed from git (`written`), with their `protect: true` errors recomputed from the live
-    RolloutPermit.
+    """Update the `plan` notices in `written`, which were computed from git alone, using the live RolloutPermit.
 
-    The notices are returned unchanged if the live RolloutPermit was not read.
+    Only the errors about removals that `protect: true` would reject are recomputed. Nothing changes if the live
+    RolloutPermit was not read.
     """
     if not (permit := dict(gate_of(snapshot).stored)):
         return tuple(written)
@@ -47,10 +47,11 @@ def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterab
 
 
 def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
-    """Return the planned pool deletion or scale-down, updated with the name and machine count of the live pool.
+    """Match a planned pool deletion or scale-down to the live pool, and return it with that pool's name and machine
+    count.
 
-    Return None if `gate open` has lifted the pool's protection, or if there is no such live pool. A ClusterClass pool
-    may have any name, so without a match its `removal` is returned unchanged.
+    Return None if `gate open` has lifted the pool's protection, or if no live pool matches. The exception is a
+    ClusterClass pool, whose live name can be anything: without a match, `removal` is returned unchanged.
     """
     pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
     if pool is None:

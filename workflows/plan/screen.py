@@ -95,7 +95,10 @@ def headline(plan: Plan) -> str:
 
 
 def _is_unseen(pool: PoolPlan) -> bool:
-    """Return whether the pool is an exempt MachineDeployment, whose machines are not read."""
+    """Return whether the pool is a MachineDeployment that is exempt from the gate.
+
+    `plan` does not read its machines.
+    """
     return pool.exempt and pool.scope is Scope.WORKERS
 
 

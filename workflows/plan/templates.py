@@ -37,10 +37,10 @@ class Missing:
 
 
 def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> Iterator[Missing]:
-    """Yield the referenced templates that the `after` tree does not apply.
+    """Yield the templates that a pool refers to but that the repository does not apply after the previewed commits.
 
-    For a cluster in `rolling`, all of them are reported. For other clusters, only those that went missing in these
-    commits are.
+    For clusters that will roll out (`rolling`), yield every missing template. For other clusters, yield only those that
+    these commits made go missing.
     """
     earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
     for applier, item in (each for each in after.judged if has_machines(each[1])):
@@ -70,13 +70,11 @@ def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]
 
 
 def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
-    """Return whether a referenced template that was not found in the repository is certainly missing.
+    """Return whether a template that the repository lacks is certainly missing, and not just applied from elsewhere.
 
-    It might instead be applied from elsewhere. That is ruled out only if the pool's templates are kept in this
-    repository, and all their sources could be read.
-
-    `replaced` has one entry for each template that the pool may have referred to before: the Argo CD Applications or
-    Flux Kustomizations that applied it.
+    That is certain only if the pool's templates are kept in this repository, and all their sources could be read.
+    `replaced` lists, for each of the pool's possible earlier templates, the Applications or Kustomizations that applied
+    it.
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]

@@ -119,8 +119,9 @@ def has_unread_sources(tree: Tree) -> bool:
 
 
 def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
-    """Yield the name of each Argo CD Application, Flux Kustomization or similar source whose manifests could not be
-    fully read and may have changed in the commits.
+    """Yield the name of each GitOps source, such as an Argo CD Application, whose changes `plan` cannot evaluate.
+
+    Such a source could not be fully read, and may differ between the trees `before` and `after`.
     """
     later = {applier.identity: applier for applier in after.appliers}
     incomplete = {applier.identity: applier for applier in after.subjects if is_incomplete(after, applier)}
@@ -138,8 +139,10 @@ def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
 
 
 def _others(tree: Tree) -> dict[str, Any]:
-    """Return, by name, the spec and inputs of each deployment-tool object whose output `plan` cannot render, so that
-    changes to them can be detected.
+    """Return the spec and referenced content of each k3s, Fleet or Flux operator object that deploys manifests, by
+    name.
+
+    `plan` cannot render what these objects deploy, so it can only detect that they changed.
     """
     found = (item for _, item in tree.judged if (item.group, item.kind) in OTHERS)
     return {str(item): _inputs_of(tree, item) for item in found}

@@ -102,7 +102,7 @@ def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]
 def _overhead(parameters: Parameters, pool: Pool) -> timedelta:
     """Return the time that a maintenance window must allow in addition to the machine's replacement itself.
 
-    This is the time for health checks to become stable, plus the grace period for revoking a permit.
+    This is the time for health checks to become stable, plus the time for which a revoked permit may still be used.
     """
     stable_for = timedelta(seconds=max((each.stable_seconds for each in _checks(parameters, pool)), default=0))
     return GRACE + (stable_for and stable_for + RESUMING)

@@ -22,10 +22,10 @@ from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
 
 TELLING = timedelta(minutes=3)
-"""The minimum plausible time for deleting a control-plane machine.
+"""The shortest measured time for deleting a control-plane machine that `rehearse` trusts.
 
-`rehearse` treats a shorter measured time as unknown. Such a time is too low because the control plane deletes the next
-machine without waiting for the new one to be Ready.
+A shorter time is treated as unknown. The measurement can be too low, because the control plane deletes the next machine
+before the new one is Ready.
 """
 
 
@@ -34,9 +34,10 @@ class NothingToRehearse(Exception):
 
 
 def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_parameters: dict[str, str]) -> Blueprint:
-    """Return a description of the live cluster to simulate, with its pools and their measured timings.
+    """Read the live cluster's pools and their measured timings, and return them as input for the simulator.
 
-    `run_parameters` maps parameter names to text values. Raises the errors of guards.kube.errors, or NothingToRehearse.
+    `run_parameters` holds the parameters for the simulated run, as text by name. Raises NothingToRehearse or an error
+    from guards.kube.errors.
     """
     everything = asked.model_copy(update={"scope": Scope.ALL, "enforce": False})
     snapshot = Observer(cluster, clock, everything).poll()
@@ -82,8 +83,8 @@ def _pool(snapshot: Snapshot, seen: Seen, drain: timedelta | None = None) -> Poo
 def _deleting(seen: Seen, usual: timedelta | None) -> timedelta | None:
     """Return the estimated time to delete one of the pool's machines, or None if it is unknown or too short to trust.
 
-    A control plane deletes the next machine before the new one is Ready, so the measured time can be too short. With
-    such a value, the simulation would wrongly show two replicas down at once.
+    The time measured for a control plane can be too short, because it deletes the next machine before the new one is
+    Ready. Simulating with that time would wrongly show two machines down at once.
     """
     return None if usual is None or (seen.scope is Scope.CONTROL_PLANE and usual < TELLING) else usual
 

@@ -22,7 +22,7 @@ class Line(_Model):
     step: str
     text: str
     event: Event | None = Field(default=None, exclude=True)
-    """The event that the step recorded with this line, if any."""
+    """The structured event that the workflow step recorded together with this log line, if any."""
 
 
 class Worst(_Model):
@@ -34,7 +34,7 @@ class Worst(_Model):
     deleting: int = 0
     not_ready: int = 0
     down: int = 0
-    """Peak number of replicas that were actually out of service."""
+    """The largest number of machines that were really out of service at the same time."""
 
 
 class Rehearsal(_Model):
@@ -49,7 +49,7 @@ class Rehearsal(_Model):
     decision: str
     sentence: str
     reason: str = ""
-    """The run's status message (`sentence`) without the shell commands that pause the rollout."""
+    """The same status message as in `sentence`, but without the suggested commands for pausing the rollout."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout."""
     simulated_seconds: int

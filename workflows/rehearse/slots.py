@@ -26,11 +26,11 @@ class Slot:
     state: str = READY
     """The state of the latest Machine on this server, such as Ready, draining or booting."""
     down_at: float | None = None
-    """The time when the server first went out of service, or None."""
+    """The simulated time at which this physical server first went out of service. None if it never did."""
     since: float = 0.0
     """The time when the server last went into or out of service."""
     before: float = 0.0
-    """The seconds of downtime that the server had accumulated at the time `since`."""
+    """The server's total seconds of downtime up to the last time that it went into or out of service (`since`)."""
 
     def down(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
@@ -95,7 +95,7 @@ def _state(machine: MachineRecord | None) -> str:
 
 
 def worst(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
-    """Return the peak number of servers down at once, and the total seconds spent at that peak.
+    """Return the peak number of simulated servers that were down at once, and the total seconds spent at that peak.
 
     `scope` is `control-plane`, `workers`, or empty for the whole cluster.
     """

@@ -31,8 +31,9 @@ class Source:
 
     @property
     def typed(self) -> list[str]:
-        """The command-line flags that select this same cluster to simulate, for printing a command that repeats the
-        simulation.
+        """The command-line flags that chose the cluster to simulate, such as `--snapshot FILE`.
+
+        They are printed in the command that repeats the simulation.
         """
         values = {
             "--site": self.which.site, "--snapshot": self.snapshot, "--kubeconfig": self.which.kubeconfig,

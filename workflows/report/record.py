@@ -13,7 +13,7 @@ from workflows.live.document import RunStatus
 class Span(Document):
     """A period during which one replica of a pool stayed in the same state.
 
-    A replica is a machine and its replacements.
+    A replica is one position in the pool: first the original machine, then each machine that replaces it.
     """
 
     state: State
@@ -35,22 +35,21 @@ class Slot(Document):
     """
 
     scope: str
-    """The part of the cluster that the replica belongs to: `control-plane` or `workers`.
+    """Whether this replica's machines belong to the `control-plane` or the `workers`.
 
-    Runs of earlier releases recorded `cluster` if both shared one budget.
+    Earlier releases recorded `cluster` instead if the control plane and the workers shared one unavailability budget.
     """
     spans: tuple[Span, ...]
 
     @property
     def was(self) -> str:
-        """The name of the Machine that filled this replica when the run began. Empty if unknown."""
+        """The name of the Machine that held this position in the pool when the run began. Empty if unknown."""
         return "" if self.spans[0].state is State.STARTING else self.spans[0].machine
 
     @property
     def now(self) -> str:
-        """The name of the machine that last filled this replica.
-
-        If it was not replaced, this is the original machine (`was`).
+        """The name of the latest machine in this position of the pool: the last replacement, or the original machine
+        (`was`) if there was none.
         """
         return self.spans[-1].machine
 

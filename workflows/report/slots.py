@@ -1,7 +1,7 @@
 """Pair each removed machine with its replacement, and turn machine events into time spans.
 
-Cluster API does not record which Machine replaces which, so a new one is assigned to the replica of its pool that was
-vacated first.
+Cluster API does not record which Machine replaces which. So a new Machine is paired with the earliest removed machine
+of its pool that has no replacement yet.
 """
 
 from collections.abc import Iterable, Sequence
@@ -48,14 +48,16 @@ class _Place:
         return self.changes[-1][2]
 
     def takes(self, event: MachineChanged) -> bool:
-        """Return whether the new machine in `event` can be the one that fills this vacated replica."""
+        """Return whether the new machine in `event` can be the replacement for the machine that was removed from this
+        replica.
+        """
         if self.state not in EMPTY or self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
             return False
         deleting_since = next((at for at, state, _, _ in self.changes if state is State.DELETING), event.at)
         return self.state is State.ABSENT or deleting_since < (event.created or event.at)
 
     def backdate(self, at: datetime) -> None:
-        """Move the time at which this replica lost its machine back to `at`.
+        """Change the recorded time at which the old machine disappeared to the earlier time `at`.
 
         This is needed if the new machine was created before any poll saw that the old one was gone.
         """
@@ -111,10 +113,11 @@ class _Places:
 
 
 def slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
-    """Return the timeline of each replica whose machine was replaced or unavailable during the run.
+    """Return a timeline for each replica whose machine was replaced or unavailable during the run.
 
-    Control-plane replicas come before workers, each in the order of their first event. `present` holds the Machines
-    that exist now, whose timestamps fill in for lost events.
+    A replica is one place in a pool, filled first by an old machine and then by its replacement. Control-plane replicas
+    come before workers, each in the order of their first event. `present` holds the Machines that exist now. Their
+    timestamps are used where events were lost.
     """
     places = _Places()
     for event in _with_lost_arrivals(events, ended_at, present):

@@ -85,9 +85,9 @@ def sentence_and_brake(report: Report) -> tuple[str, tuple[str, ...]]:
 
 
 def remarks(report: Report) -> tuple[Mark, ...]:
-    """Return the report's events, without failures.
+    """Return the report's events, except the failure events.
 
-    The report already shows the failure in its final status message.
+    A failure is already shown in the report's final status message.
     """
     return tuple(each for each in report.marks if not each.grave)
 

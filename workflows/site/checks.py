@@ -221,7 +221,10 @@ def uncompiled_warning(site: Any) -> str:
 
 
 def checks_of(site: Any, cluster: Any) -> tuple[Check, ...]:
-    """Return a cluster's health checks from the top level, the cluster and its pools. Empty in watch mode."""
+    """Return all health checks that apply to a cluster: the global ones, its own and those of its pools.
+
+    Empty in watch mode.
+    """
     own = (check.spec(pool) for _, pool, checks in _levels(cluster) for check in checks)
     return (*(check.spec() for check in site.checks), *own) if site.enforces(cluster) else ()
 

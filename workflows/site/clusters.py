@@ -63,7 +63,9 @@ class Infrastructure(Part):
 
     @model_validator(mode="after")
     def _may_be_granted(self) -> "Infrastructure":
-        """Validate the group and kinds, because the exported Role grants access based on them."""
+        """Validate the infrastructure provider's API group and kinds, because the generated RBAC Role grants access to
+        them.
+        """
         if reason := no_infrastructure(self.group, self.machines):
             raise ValueError(reason)
         if self.templates != f"{self.machines}Template":
@@ -147,7 +149,9 @@ class ControlPlane(Pool):
 
 
 def _missing(pool: object, *path: int) -> Iterator[dict[str, Any]]:
-    """Yield an error for each key that an exported pool needs and this one lacks."""
+    """Yield an error for each key that this pool lacks in the config file but that `export` needs to generate its
+    manifests.
+    """
     if isinstance(pool, dict | Pool):
         given = dict(pool)
         for key in ("replicas", "version", "talos_version", "machine_template"):
@@ -213,7 +217,10 @@ class Exempt(Part):
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """The exempt pools as `control-plane` or `workers/NAME`, the form used in the run parameter `exempt`."""
+        """The pools that are exempt from the gate, each as `control-plane` or `workers/NAME`.
+
+        The run parameter `exempt` uses this format.
+        """
         workers = (pool_key(Scope.WORKERS, name) for name in self.machine_deployments)
         return (*([str(Scope.CONTROL_PLANE)] if self.control_plane else []), *workers)
 

@@ -144,9 +144,9 @@ def as_hook(given: Any) -> Hook:
 
 
 def changes(site: Any, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
-    """Return the Site fields that change when hooks are appended at the top, cluster or pool level.
+    """Return the new values of the config (`Site`) fields that change when `hooks` are added.
 
-    Raises ValueError.
+    The hooks are appended to the given pool or cluster, or to the top level if neither is given. Raises ValueError.
     """
     if cluster is None and pool is None:
         return {"hooks": site.hooks + hooks}

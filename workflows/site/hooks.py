@@ -124,7 +124,7 @@ class Hook(Part):
     name: Annotated[Name, AfterValidator(_short)]
     """Name of the step, up to 40 characters.
 
-    Within a phase, a name must have the same definition throughout the file.
+    If the config file uses one name for several hooks of the same phase, they must be defined identically.
     """
     python: Annotated[Any, AfterValidator(_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
     """A hook written in Python, as `FILE:ATTRIBUTE` of a Hera `@script` function or template.

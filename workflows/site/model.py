@@ -75,7 +75,9 @@ class Site(Part):
     preconditions: Preconditions = Preconditions()
     """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
     protect: bool = False
-    """Enforce mode: reject deleting a pool that has machines, or a scale-down over the budget. See docs/gitops.md."""
+    """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
+    unavailability budget. See docs/gitops.md.
+    """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
 
@@ -392,8 +394,10 @@ class Site(Part):
 
     @property
     def suspends(self) -> bool:
-        """Whether a run can be suspended: for an approval, for a maintenance window, or to release the fleet's
-        semaphore.
+        """Whether this config can ever suspend a run.
+
+        A run is suspended to wait for an approval or a maintenance window, or to give up its `maxConcurrentClusters`
+        slot during a long wait.
         """
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
@@ -403,10 +407,11 @@ class Site(Part):
 
     @property
     def waits(self) -> bool:
-        """Whether a run can wait on purpose: for an approval, window, soak time, check, precondition, hook or
-        `maxConcurrentClusters`.
+        """Whether a run may have intentional delays.
 
-        If so, the steps enforce `argo.deadline` themselves, because Argo's own deadline would count the waiting time.
+        These are waits for an approval, window, soak time, check, precondition, hook or `maxConcurrentClusters`. If
+        there can be any, the steps enforce the config key `argo.deadline` themselves. Argo's own deadline would count
+        the waiting time.
         """
         return (
             bool(self.max_concurrent_clusters)

@@ -1,8 +1,8 @@
-"""Detection of unquoted values that change when a mapping patch is serialized.
+"""Detect unquoted values in a Talos patch that would change when `export` writes the patch out again.
 
-YAML reads `off`, `010` and `1.10` as `false`, `8` and `1.1`, and a mapping is serialized that way, whereas Talos keeps
-the spelling in a text field. Exporting the original spelling would change the patches of existing pools and replace
-their machines, even when the earlier export is unavailable for comparison. The user therefore has to choose.
+This affects patches written as YAML mappings: `off`, `010` and `1.10` become `false`, `8` and `1.1`. Talos itself would
+keep the original spelling in a text field. But exporting that spelling would change the patches of existing pools and
+replace their machines, and the earlier export is not always available to detect this. So the user has to choose.
 """
 
 import re
@@ -16,7 +16,10 @@ NOT_TEXT = re.compile(
     r"permissions|mode|defaultMode|mtu|port|debug|persist|wipe|dhcp|ignore|rbac|stableHostname|insecureSkipVerify"
     r"|enabled|disabled|\w+Enabled|(allow|disable|rotate|skip)[A-Z]\w+"
 )
-"""Fields that Talos reads as a boolean or number, so that `0o644` and `420` mean the same."""
+"""Matches the names of Talos config fields that hold a boolean or number.
+
+In these fields the spelling does not matter: `0o644` equals `420`.
+"""
 TEXT_MAPS = re.compile(r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]nnotations|Taints|Args|Headers|Tags)")
 """Matches the names of Talos config maps, such as `sysctls` or `nodeLabels`, whose values are all strings."""
 

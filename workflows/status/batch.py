@@ -1,4 +1,4 @@
-"""Read several clusters with shared requests: one list per kind for all of them, filtered here."""
+"""Read several clusters with few API requests: list each kind once for all of them, then filter by cluster locally."""
 
 import builtins
 from collections.abc import Callable, Collection
@@ -39,8 +39,9 @@ class Batch:
         return self._objects[key]
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """Forward a status update (the gate's dry-run test) to the API server, and drop the cached object so that a
-        retry after a conflict rereads it.
+        """Send a status update straight to the API server. This is used for the dry-run test of the gate.
+
+        The cached copy of the object is dropped, so that a retry after a conflict reads it again.
         """
         self._objects.pop((kind, namespace, body["metadata"]["name"]), None)
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)
@@ -55,8 +56,10 @@ class Batch:
         return [read(each) for each in here if wanted.items() <= (each["metadata"].get("labels") or {}).items()]
 
     def _of_all(self, kind: Kind, namespace: str, key: str) -> builtins.list[Object] | None:
-        """Return the cached list for all clusters, or None if the request fails, such as without cluster-wide
-        permission. Each cluster then lists on its own.
+        """Return the objects of this kind for all clusters, from one cached list request.
+
+        Return None if that request fails, for example without cluster-wide permission. The caller then sends a separate
+        request for each cluster.
         """
         request = kind, "" if self._spread and kind != WORKFLOW else namespace, key and f"{key} in ({self._names})"
         if request not in self._lists:

@@ -79,10 +79,10 @@ def _is_wait(insight: Insight, poll: Poll) -> bool:
 
 
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
-    """Return the notices that `explain` shows while the gate blocks the rollout. Empty if nobody has to act.
+    """Return the notices that `explain` shows while the gate blocks the rollout.
 
-    The one who must act may be a run, an operator or a controller. The gate's own notice comes first, because its text
-    refers to the suggested commands by number.
+    Empty if no action is needed from a run, an operator or a controller. The notice about the gate itself comes first,
+    because its text refers to the suggested commands by number.
     """
     actionable = (each for each in of_gate(now) if each.commands)
     first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)

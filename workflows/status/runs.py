@@ -66,12 +66,12 @@ def remembered(ledger: LeaseState, name: str = "") -> str:
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
-    Two kinds of run are terminated instead. One is waiting for the cluster's mutex: Argo would not stop it until it got
-    the mutex. The other has a step pod (not a hook pod) that cannot start: its report pod would not start either, so it
-    would hold the mutex for days.
+    A run that waits for the cluster's mutex is terminated instead, because Argo would not stop it until it got the
+    mutex. So is a run whose step pod (not a hook pod) cannot start: its report pod would not start either, and it would
+    hold the mutex for days.
 
-    The same write removes `spec.suspend`, because Argo ignores a shutdown while that is set. No Suspend node is
-    resumed.
+    The update also removes `spec.suspend`, because Argo ignores a shutdown while that is set. It resumes no Suspend
+    node.
     """
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}

@@ -73,7 +73,7 @@ def in_order(targets: Sequence[Target], roll: Callable[[Turn], Result]) -> list[
 
 
 def outcome(turns: Sequence[Turn]) -> Result:
-    """Return the result of the whole command: that of the cluster at which it stopped."""
+    """Return the overall result of `submit --all`: success, or the result of the first cluster that did not succeed."""
     done = sum(turn.state is State.DONE for turn in turns)
     if done == len(turns):
         return Result(Exit.DONE, f"{done} of {done} clusters")

@@ -73,7 +73,10 @@ Fault = tuple[Node, str]
 
 
 def faults(document: Node, talos_version: str) -> Iterator[Fault]:
-    """Yield the faults in one document of a strategic patch: a partial configuration or a list of operations."""
+    """Yield the errors in one YAML document of a Talos config patch.
+
+    The document is either a partial machine configuration or a list of JSON6902 operations.
+    """
     if not isinstance(document.value, list):
         yield from _part(document, known=(minor(talos_version) or TESTED) <= TESTED)
     elif not document.value:

@@ -50,7 +50,10 @@ _OWN_DEFAULT = {
 
 @dataclass(frozen=True, slots=True)
 class Which:
-    """The command-line flags that select a rollout. Every field except `given` is a flag."""
+    """The command-line options that select a cluster's rollout.
+
+    Each field is one flag, except `given`, which collects the flags for run parameters.
+    """
 
     given: dict[str, str]
     """The run parameters that were set on the command line, as text by name."""

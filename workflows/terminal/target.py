@@ -56,10 +56,10 @@ FLAGS = Hints()
 
 
 def resolve(site: "Site | None", namespace: str | None, given: dict[str, str], hints: Hints = FLAGS) -> Target:
-    """Return the Target for the `given` parameters, taking a missing cluster name or namespace from the config file.
+    """Return the cluster and run parameters that a command acts on. Raise Problem if a value is invalid.
 
-    Raise Problem if a value is invalid. Other defaults are not submitted with the run, because the WorkflowTemplate
-    supplies them.
+    If `given` lacks the cluster's name or namespace, it is taken from the config file. No other value from the config
+    file is submitted with the run, because the WorkflowTemplate already has them.
     """
     given = split_cluster(given)
     clusters = site.clusters if site else ()

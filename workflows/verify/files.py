@@ -143,8 +143,9 @@ class Without:
     def __init__(
         self, files: Files, folder: str, patterns: tuple[str, ...], in_git: Callable[[str], bool] = lambda path: True
     ) -> None:
-        """Wrap `files`. `in_git` returns False for git-ignored paths, which are omitted unless `folder` itself is
-        ignored.
+        """Hide the paths that match `patterns`, and those that git ignores, from the listings of `files`.
+
+        `in_git` returns False for a git-ignored path. It is not used if git ignores `folder` itself.
         """
         self._files = files
         self._folder = folder

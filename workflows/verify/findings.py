@@ -48,10 +48,10 @@ def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str
 
 
 def verify_what(prints: str) -> str:
-    """Return a shell command with which a user can verify manifests that `verify` cannot build itself.
+    """Return a shell command that builds manifests with an external tool and then runs `verify` on the result.
 
-    `prints` is the command that prints those manifests. Its output goes to a temporary folder outside the repository,
-    because it may contain Secrets.
+    It is suggested for manifests that `verify` cannot build itself. `prints` is the build command, such as `helm
+    template CHART`. The result goes to a temporary folder outside the repository, because it may contain Secrets.
     """
     return f'built=$(mktemp -d) && {prints} > "$built/all.yaml" && capi-rollout verify "$built"'
 

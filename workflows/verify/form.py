@@ -1,4 +1,7 @@
-"""The output formats of verify. They have their own module so that the CLI can load them without the renderers."""
+"""The output formats of `verify`.
+
+This is a separate module so that the CLI can list the formats without importing the rendering code.
+"""
 
 from enum import StrEnum
 

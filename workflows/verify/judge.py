@@ -38,7 +38,8 @@ Rule = Callable[[Tree], Iterator[Finding]]
 def broken(tree: Tree) -> Iterator[Finding]:
     """Yield the repository's kustomize build errors and YAML parse errors.
 
-    If the repository has manifests that no GitOps tool applies, errors in unused files are grouped with those.
+    Manifests that no GitOps tool applies are checked in a separate pass. If there are any, errors in unused files are
+    reported in that pass.
     """
     for applier in tree.subjects:
         yield from applier.problems
@@ -171,10 +172,10 @@ def _changed(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Opt
 
 
 def _found(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
-    """Evaluate the rules and yield their findings.
+    """Run the `verify` rules on the repository and yield their findings.
 
-    An error becomes a warning if no Argo CD or Flux object applies the manifest. Such a manifest may be a sample, or be
-    applied from outside this repository.
+    For a manifest that neither Argo CD nor Flux applies, errors are downgraded to warnings. Such a manifest may be a
+    sample, or be applied from outside this repository.
     """
     rules = tuple(rules)
     for reached in (True, False):

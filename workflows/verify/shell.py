@@ -1,4 +1,6 @@
-"""Quote values for shell commands that a user will paste, because text in the tree may be malicious."""
+"""Quote values for the shell commands that `verify` suggests, because text from the verified repository may be
+malicious.
+"""
 
 import re
 from shlex import quote

@@ -56,9 +56,9 @@ class Tree:
     appliers: list[Applier] = field(default_factory=list)
     elsewhere: list[Elsewhere] = field(default_factory=list)
     subjects: list[Applier] = field(default_factory=list)
-    """The Applications, Kustomizations and folders whose objects are being checked.
+    """The Argo CD Applications, Flux Kustomizations and plain folders whose objects `verify` is checking.
 
-    References from those objects may also resolve to objects outside this list.
+    A checked object may refer to an object that none of them deploys.
     """
     reached: bool = True
     """Selects the manifests to check: True for those that Argo CD or Flux deploys, False for those that nothing
@@ -103,11 +103,11 @@ class Tree:
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return all objects that the objects of this Application or Kustomization could refer to, grouped by the key
+        """Return the objects that this Application's or Kustomization's manifests could refer to, grouped by the
         function `by`.
 
-        A deployed object cannot refer to one that nothing deploys. The result is cached, because there may be a
-        thousand clusters.
+        If the manifests are deployed, objects that nothing deploys are left out. The result is cached, because there
+        may be a thousand clusters.
         """
         if (by, applier.reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not applier.reached)
@@ -129,9 +129,9 @@ class Tree:
         return {os.path.realpath(path) for path in self.used}
 
     def of(self, *, reached: bool) -> "Tree":
-        """Return a view of the repository that limits which manifests the rules check.
+        """Return a view of the repository in which the `verify` rules check only some of the manifests.
 
-        If `reached` is True, they check the manifests that Argo CD or Flux applies. Otherwise they check the rest.
+        With `reached=True` they check those that Argo CD or Flux applies. With `reached=False` they check all others.
         """
         return replace(self, subjects=[each for each in self.appliers if each.reached is reached], reached=reached)
 
@@ -181,8 +181,8 @@ def _bring_appliers(tree: Tree) -> bool:
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     """Yield all Applications, Kustomizations, HelmReleases and plain folders that apply objects in the repository.
 
-    Manifests that nothing refers to count as applied too, unless `verify` is sure that it sees everything that deploys
-    them.
+    Manifests that no Argo CD or Flux object refers to are assumed to be applied too. The exception is a repository that
+    fully shows how its clusters are deployed.
     """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
@@ -221,10 +221,11 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
+    """Decide whether a folder or kustomization that nothing refers to counts as deployed, and yield it with the answer
+    in `reached`.
 
-    `known` is true if the repository shows what deploys its machine pools; an unreferenced folder then normally counts
-    as not deployed. Each clusterctl template in the folder is yielded separately, and never counts as deployed.
+    It normally does not count if `known` is true, which means that the repository shows what deploys its machine pools.
+    Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
     open_ = [item for item in build.objects if PLACEHOLDER in item.name]

@@ -38,8 +38,8 @@ def _names(permit: Permit, target: Machine | MachineSet) -> bool:
 def _is_spent_by_update(permit: Permit, machine: Machine) -> bool:
     """Return whether an in-place update has used up the permit.
 
-    An updated Machine still exists, so its permit could be used again. To prevent that, the admission policy ignores a
-    permit that is older than the Machine's Updating condition.
+    A Machine survives an in-place update, so its permit could be used twice. To prevent that, the admission policy
+    ignores a permit that was granted before the Machine's Updating condition last changed.
     """
     changed = machine.update_changed_at
     return changed is not None and permit.granted_at is not None and changed >= permit.granted_at
@@ -93,8 +93,9 @@ def overridden(poll: Poll, permit: Permit) -> bool:
 
 
 def remaining(poll: Poll, pool: Pool, permits: Iterable[Permit] = ()) -> int:
-    """Count the pool's machines that have been available for long enough and that remain even if all `permits` are
-    used.
+    """Count the pool's stable machines that would remain if all `permits` were used.
+
+    A machine is stable once it has been available for long enough to be relied on (`is_stable`).
     """
     snapshot, permits = poll.snapshot, tuple(permits)
     if pool.scope is Scope.CONTROL_PLANE:

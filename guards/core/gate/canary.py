@@ -49,9 +49,10 @@ def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
 
 
 def leads(poll: Poll, single: Pool, later: Pool) -> bool:
-    """Return whether `single` has only one machine and was updated before the pool `later`.
+    """Return whether `single` is a one-machine pool that was updated before the pool `later`.
 
-    If so, `later` must wait for the manual approval that is due after the first machine of `single`.
+    A manual approval can be due after a pool's first machine. `single` has no second machine to hold back, so `later`
+    must wait for that approval.
     """
     if single.replicas != 1:
         return False

@@ -1,4 +1,4 @@
-"""Decide whether health check results hold a replacement or the repair of a broken machine."""
+"""Decide whether health check results block replacing a machine, whether it is healthy or broken."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -15,11 +15,13 @@ from guards.shared.check_specs import Check, decode
 from guards.shared.durations import format_duration
 
 ROUTINE = "routine"
-"""The notification key for a wait on a health check that is not failing: it has no result yet, or must keep passing for
-`stableFor`. These waits share the key, so that they notify only once.
+"""The notification key that all routine waits share, so that they cause only one notification.
+
+A wait is routine if a hook has yet to finish, or if a health check has no result yet or passes but has not yet done so
+for `stableFor`.
 """
 SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
-"""How long a Node may still show Ready after a fault that already makes a health check fail.
+"""How long Kubernetes may take to mark a failed Node as not Ready. A health check may notice the failure sooner.
 
 SILENT applies if the kubelet stops responding. REPORTED applies if the kubelet reports the fault itself.
 """
@@ -35,7 +37,7 @@ def checks_of(poll: Poll, pools: Collection[str]) -> list[Check]:
 def longest_stable_for(poll: Poll, pool: Pool) -> timedelta:
     """Return the longest `stableFor` among the pool's health checks.
 
-    A newly started step must see the checks pass for that long before it may permit the pool's next removal.
+    After a Workflow step starts, it must see the checks pass for that long before it may permit a removal in the pool.
     """
     return timedelta(seconds=max((check.stable_seconds for check in checks_of(poll, [key_of(pool)])), default=0))
 
@@ -68,7 +70,7 @@ def is_failing(wait: Wait) -> bool:
 
 
 def why_not_skipped(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:
-    """Yield the reasons why this failing check holds the repair of a broken machine."""
+    """Yield the reasons why this failing health check cannot be skipped in order to replace a broken machine."""
     if not check.skip_for_repair:
         yield "the check does not set skipForRepair"
     passed, failed_at = poll.memory.passed.get(str(check)), broken.node_ready_since
@@ -84,7 +86,9 @@ def why_not_skipped(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:
 
 
 def note_passes(poll: Poll) -> RunState:
-    """Record the latest period of consecutive passes of each check that sets `skipForRepair`."""
+    """For each health check that sets `skipForRepair`, record the start and end of the latest period in which it passed
+    without interruption.
+    """
     ahead = poll.snapshot.server_ahead
     passed = {
         str(check): (reading.passed[0] + ahead, reading.passed[1] + ahead)

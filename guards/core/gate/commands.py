@@ -35,12 +35,17 @@ def override(poll: Poll, machine: Machine) -> str:
 
 
 def nudge(poll: Poll, pool: Pool) -> str:
-    """Return the command that makes a pool's controller retry at once."""
+    """Return a kubectl command that annotates the pool, so that its controller reconciles it now instead of after its
+    back-off.
+    """
     return kubectl(poll, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
 def controller_log(pool: Pool) -> str:
-    """Return the command that prints the log of a pool's controller, or that lists the controllers."""
+    """Return the kubectl command that prints the log of the pool's controller.
+
+    If that controller is not known, the command lists the Deployments of all Cluster API providers.
+    """
     if pool.kind not in _CONTROLLERS:
         return "kubectl get deployments -A -l cluster.x-k8s.io/provider"
     namespace, name = _CONTROLLERS[pool.kind]

@@ -28,10 +28,10 @@ def skips_the_queue(poll: Poll, removal: Removal) -> bool:
 
 
 def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the other unfinished replacements that count toward the limit on simultaneous replacements when deciding
-    on this removal.
+    """Return the other unfinished replacements that can delay this removal, because only a limited number may be in
+    progress.
 
-    A replacement counts if its pool or `pool` has a soak time, a health check or a per-machine hook.
+    A replacement counts if its own pool or `pool` has a soak time, a health check or a per-machine hook.
     """
     others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
     guarded = is_guarded(poll, key_of(pool))
@@ -39,25 +39,28 @@ def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacemen
 
 
 def holding(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the unfinished replacements that this removal must wait for, because too many would be in progress at
-    once.
+    """Return the unfinished replacements that this removal must wait for.
 
-    Empty if the removal stays within that limit.
+    Only a limited number of replacements may be in progress at once (`most_open`). The list is empty if this removal
+    would not exceed that limit.
     """
     others = counted_against(poll, pool, removal)
     return others if len(others) + len(with_data(removal)) > most_open(poll) else []
 
 
 def with_data(removal: Removal) -> list[Machine]:
-    """Return the removal's machines that may hold data. Each of them gets a replacement record."""
+    """Return the machines in this removal that may have data on their disks.
+
+    The replacement of each of them is tracked.
+    """
     return [m for m in removal.machines if m.node or m.has_host] if removal.loss is not Loss.NOTHING else []
 
 
 def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for each soak period that must end before this machine removal.
+    """Yield a wait for each soak period that must end before this machine may be removed.
 
-    That is the soak of each earlier replacement that blocks the removal. If the machine to be removed is itself a new
-    machine that has a Ready Node but is not available, its own soak counts too.
+    These are the soaks of the earlier replacements that block the removal. The machine must also finish its own soak if
+    it is itself a new machine whose Node is Ready but that is not available yet.
     """
     for record in holding(poll, pool, removal):
         yield from soak_of(poll, record)
@@ -68,10 +71,10 @@ def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for the `afterMachine` hooks that must finish before this machine may be removed.
+    """Yield the reasons to delay this removal until `afterMachine` hooks have finished.
 
-    These are the hooks of the unfinished replacements that block the removal, and of the replacement that created this
-    machine.
+    Two sets of hooks count: those of unfinished replacements that block the removal, and those of the earlier
+    replacement that created the machine to be removed.
     """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
@@ -126,8 +129,8 @@ def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> dat
 def _is_scale_up(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine was recently added to a pool that is not being rolled out.
 
-    Such a machine in another pool does not restart a health check's `stableFor` period. Otherwise an autoscaler could
-    hold the rollout forever.
+    Such a machine does not restart the `stableFor` period of other pools' health checks. Otherwise an autoscaler could
+    delay the rollout forever.
     """
     rolled = {(pin.scope, pin.name) for pin in poll.memory.pinned.values() if not pin.idle}
     during_the_run = machine.created_at >= poll.memory.started_at + poll.snapshot.server_ahead
@@ -135,10 +138,10 @@ def _is_scale_up(poll: Poll, machine: Machine) -> bool:
 
 
 def _cycle(poll: Poll, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait that reports a deadlock between the control plane and the workers.
+    """Yield an urgent reason to wait if the control-plane upgrade and a missing worker block each other.
 
-    The control-plane upgrade waits for a health check, which fails while a worker is missing. Cluster API creates that
-    worker only after the control-plane upgrade.
+    The control-plane upgrade waits for a health check, which fails while the worker is missing. Cluster API creates
+    that worker only after the control-plane upgrade.
     """
     short = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
     if short:

@@ -105,7 +105,8 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
 def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
     """Yield precondition results for the machines whose drain a PodDisruptionBudget would block.
 
-    Each problem is reported for every blocked machine that is not Ready, but only for the first of the Ready ones.
+    If one problem blocks several Ready machines, it is reported only for the first. Machines that are not Ready each
+    get their own result.
     """
     for each in sorted(found, key=lambda each: (each.budget, each.cause)):
         stopped = [machine for machine in drained if machine.node in found[each]]

@@ -61,7 +61,7 @@ def summary(poll: Poll) -> str:
 def _further_waits(poll: Poll) -> list[Finding]:
     """Return status findings for pending waits, such as soaks and approvals.
 
-    The first wait before each pool's next removal is left out.
+    Each pool's first wait is left out, because the pool's own status line already shows why its next removal is held.
     """
     closing = (each for each in poll.memory.waits if not each.before)
     later = (replace(each, command="") for turn in plan(poll) for each in turn.waits[1:])  # too early for a command

@@ -39,12 +39,12 @@ class Request:
     pool: Pool
     removal: Removal
     claimed: Mapping[str, int]
-    """Each pool's share of the unavailability budget, in machines, by pool UID.
+    """How many machines of the unavailability budget each pool is using, by pool UID.
 
-    A pool that goes earlier in the rollout reserves at least one machine.
+    A pool that comes earlier in the rollout counts as using at least one, so that a later pool cannot overtake it.
     """
     allowed: tuple[tuple[Pool, Removal], ...] = ()
-    """The removals already allowed at this poll, each with its pool."""
+    """The other machine removals that have already been allowed during this poll, as (pool, removal) pairs."""
 
 
 Hold = Callable[[Request], Iterator[Finding]]
@@ -117,9 +117,10 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """Withhold the permit if this removal, combined with an earlier permit of the pool, would reduce availability.
+    """Withhold the permit if the pool would lose availability when this permit and an earlier one are both used.
 
-    This applies only to removals that cost no availability by themselves, such as that of a broken machine.
+    Only removals that are harmless to availability on their own are checked here. An example is removing a machine that
+    is already broken.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
@@ -153,7 +154,9 @@ def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
 
 
 def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding if the control plane waits for permits that this run cannot grant."""
+    """Yield a finding that asks for a new run if the control plane needs permits but this run
+    covers only the workers.
+    """
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         if not poll.parameters.covers(pool.scope) and removals(poll, pool) and not is_open(poll.snapshot, pool):
             submit = commands.cli(poll, "submit", "--scope all")
@@ -163,7 +166,7 @@ def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
 def has_new_template(poll: Poll, pool: Pool) -> bool:
     """Return whether the worker pool got a new template during this run and has outdated Ready machines.
 
-    Only a new run may replace those machines.
+    Only a new run may replace those machines. The same commit may also change the control plane, which must go first.
     """
     pinned = poll.memory.pinned
     if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
@@ -175,8 +178,8 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
 def _template_changed(request: Request) -> Iterator[Finding]:
     """Withhold permits from a worker pool whose template changed during this run.
 
-    The same Git commit may also change the control plane, which must go first but which Argo CD may apply in a later
-    sync wave. That risk does not arise with the topology controller, which changes the control plane first.
+    The same Git commit may also change the control plane, which must roll out first. But Argo CD may apply that change
+    later, in another sync wave. The topology controller has no such risk, because it changes the control plane first.
     """
     poll = request.poll
     if has_new_template(poll, request.pool):
@@ -228,7 +231,7 @@ def _budget(request: Request) -> Iterator[Finding]:
 def _repairs_first(request: Request) -> Iterator[Finding]:
     """Block this removal while another pool is allowed to replace an unavailable machine.
 
-    That repair goes first. If this removal went ahead, the repair's unused permit would be revoked.
+    That repair goes first. Allowing this removal too would get the repair's permit revoked before it is used.
     """
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
@@ -246,10 +249,11 @@ def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Withhold the permit for a degraded worker until the control plane has finished its rollout.
+    """Withhold the permit for a degraded worker (unavailable, but not clearly broken) until the control plane has
+    rolled out.
 
-    If the control plane and the workers share a budget, wait only until the control plane is healthy. It cannot roll
-    out then until the unavailable worker is replaced.
+    If the control plane and the workers share a budget, wait only until the control plane is healthy. Its rollout could
+    not start in that case, because the unavailable worker uses up the budget.
     """
     poll = request.poll
     if poll.parameters.budget_scope is not BudgetScope.CLUSTER:
@@ -261,8 +265,8 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 def _open_replacement(request: Request) -> Iterator[Finding]:
     """Block the removal if too many machine replacements would then be unfinished at once.
 
-    A replacement whose new machine is already available yields no finding here. It delays the removal through its soak
-    time and health checks instead.
+    No finding is yielded for an unfinished replacement whose new machine is already available. That one only waits for
+    its soak time and health checks, which delay the removal separately.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))
@@ -296,10 +300,11 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _about_to_remove(request: Request) -> Iterator[Pool]:
-    """Yield the pools that could remove a machine at any moment, because a manual override lets them roll out without
-    permits.
+    """Yield the pools that could remove a machine at any moment, because a manual override lets them do so without a
+    permit.
 
-    Skip a pool that is already replacing a machine: its replacement record already accounts for it.
+    A pool that is already replacing a machine is skipped, because its replacement record already accounts for that
+    machine.
     """
     poll = request.poll
     busy = {each.pool for each in open_replacements(poll) if each.available_at is None}

@@ -36,8 +36,9 @@ def round_of(poll: Poll, machine: str) -> Round | None:
 
 
 def calling_rounds(poll: Poll) -> list[Round]:
-    """Return the unfinished machine replacements shown in the Workflow (rounds) that are currently at a stage that runs
-    hooks.
+    """Return the unfinished rounds that are at a stage that runs hooks.
+
+    A round is the group of Workflow steps for one machine's replacement.
     """
     return [each for each in poll.memory.rounds if each.stage.runs_hooks and not each.finished]
 
@@ -121,7 +122,8 @@ def departure_of(poll: Poll, name: str) -> Departure:
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
     """Return the replacement record with an updated list of the `afterMachine` hook calls that are still pending.
 
-    The record stores each call's input from when the permit is granted until the hooks have succeeded for that Machine.
+    A call's input is stored in the record when the permit is granted. It is removed once the hooks have succeeded for
+    that Machine.
     """
     if not hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
         return replace(record, permitted=None, pending=())
@@ -141,11 +143,10 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
 
 def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
-    """Return the name of the Machine whose removal has just started, if it needs `afterMachine` hooks. Otherwise return
-    "".
+    """Return the name of the Machine whose removal has just started, or "" if it needs no `afterMachine` hooks.
 
-    A replacement Machine that was never Ready needs none, because it leaves nothing to clean up. A Machine that
-    vanished between polls without a permit needs them, because it may have been Ready.
+    A new Machine that was never Ready needs none, because it leaves nothing to clean up. One that disappeared between
+    two polls without a permit may have been Ready, so it does need them.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -156,10 +157,12 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 
 
 def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
-    """Return the `afterMachine` hook input for the Machine that is about to be removed, or None if there is none.
+    """Return the values to pass to the `afterMachine` hooks of the Machine that is about to be removed, or None if
+    there are none.
 
-    If the Workflow has no `beforeMachine` results for that Machine, reuse the `stored` input. This is needed because a
-    controller can still use a revoked permit after the Workflow steps for that machine have ended.
+    The values include the results of its `beforeMachine` hooks. If the Workflow no longer provides those results, keep
+    the values that were `stored` earlier. This happens if a controller uses a revoked permit after the Workflow steps
+    for that machine have ended.
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name

@@ -1,7 +1,8 @@
 """Check that a bare-metal host will be available for every replacement machine of a pool.
 
-If a removed machine's host cannot be reused, its replacement needs a free host. Providers choose among free hosts
-without regard for other machines, so every competing machine is assumed to take one that this pool could have used.
+If a removed machine's host cannot be reused, its replacement needs a free host. Providers pick any free host, even one
+that another machine needs. The check therefore assumes the worst case: every other machine that needs a host takes one
+that this pool could have used.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -129,7 +130,9 @@ def _demand(snapshot: Snapshot, pool: Pool, inventory: Inventory, waivers: Colle
 
 
 def _supply(snapshot: Snapshot, inventory: Inventory, waivers: Collection[str]) -> tuple[set[str], set[str]]:
-    """Return the usable hosts that are free, and those that are about to be."""
+    """Return the names of the usable bare-metal hosts as two sets: those that are free, and those that are being
+    released.
+    """
     deleting = {m.name for m in snapshot.machines if m.deleting_since}
     usable = [host for host in inventory.hosts if not host.power or is_waived(waivers, "host-power", host.name)]
     return (
@@ -144,7 +147,7 @@ def _claims(
     """Return two lists of machines that are waiting for a bare-metal host: those in this Cluster, and those in other
     Clusters.
 
-    `own` is the pool being checked. Its entries have an empty name.
+    `own` describes the pool that is being checked. That pool's machines appear in the first list with an empty name.
     """
     local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
     for each in demands:  # replicas count even before their Machines exist
@@ -159,11 +162,10 @@ def _claims(
 
 
 def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> list[Claim]:
-    """Assign a host to each waiting machine (claim), and return the claims that get none. Assigned hosts are removed
-    from `hosts`.
+    """Assign a free host to each machine that waits for one (`claims`), and return the claims that get none.
 
-    `wanted` are the hosts that the pool being checked could use. They are assigned first, which is the worst case for
-    that pool.
+    Assigned hosts are removed from `hosts`. To model the worst case for the pool being checked, the hosts that it could
+    use (`wanted`) are given away first.
     """
     unserved = []
     for claim in sorted(claims, key=lambda each: len(each.hosts & hosts)):

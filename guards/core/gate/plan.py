@@ -36,9 +36,11 @@ class Turn:
     removals: tuple[Removal, ...]
     allowed: tuple[Removal, ...]
     hold: Finding | None
-    """The first reason why a pending removal of this pool is not allowed yet. None if all are allowed."""
+    """The first reason why the gate still blocks a machine removal in this pool. None if it allows them all."""
     waits: tuple[Wait, ...] = ()
-    """The intentional delays, such as soak time or approval, of the removals that are otherwise allowed."""
+    """The deliberate delays, such as a soak time or an approval, that hold back removals which would otherwise be
+    allowed.
+    """
 
     @property
     def final(self) -> bool:
@@ -46,7 +48,10 @@ class Turn:
 
 
 def plan(poll: Poll) -> tuple[Turn, ...]:
-    """Return the pools that still have machines to remove, in rollout order. Empty in watch mode."""
+    """Return the plan (a Turn) of each pool that still has machines to remove, in rollout order.
+
+    Empty in watch mode.
+    """
     return poll.once(_plan) if poll.parameters.enforce else ()
 
 
@@ -93,10 +98,11 @@ def _turn(
 
 
 def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
-    """Return the failed preconditions that may be the real cause of a blocked removal.
+    """Return the failed preconditions that may explain why a machine removal is blocked. Empty while a machine is being
+    replaced.
 
-    This applies only while no machine is being replaced. For example, a controller whose template is missing creates no
-    MachineSet and updates no status, so the removal would stay blocked forever.
+    For example, if a pool's template is missing, its controller creates no MachineSet and updates no status. The
+    removal would then stay blocked forever.
     """
     if hold.rule not in ("order", "unknown") or _is_replacing(poll):
         return []
@@ -117,7 +123,8 @@ def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
 def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
     """Map each MachineDeployment that has one of these permits to the name of its up-to-date MachineSet.
 
-    While the permit is pending, the admission policy prevents any other MachineSet from becoming the current one.
+    While the permit is pending, the admission policy stops the MachineDeployment from switching to any other
+    MachineSet.
     """
     uids = {permit.uid for permit in permits}
     pools = (pool for pool in poll.snapshot.pools if any(each.uid in uids for each in pool.sets))
@@ -125,10 +132,10 @@ def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
 
 
 def has_repairs(poll: Poll) -> bool:
-    """Return whether the run has work to do even if the unavailability budget is exhausted.
+    """Return whether the run has work to do even if the unavailability budget is used up.
 
-    That is so if a removal would not reduce availability, an `afterMachine` hook is ready to run, or an outdated
-    machine is not Ready.
+    There are three cases: a machine to be removed is already unavailable, missing or surplus; an `afterMachine` hook is
+    ready to run; or an outdated machine is not Ready.
     """
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))
@@ -137,14 +144,17 @@ def has_repairs(poll: Poll) -> bool:
 
 
 def has_work(poll: Poll) -> bool:
-    """Return whether there is a permit to grant or a hook to run, even if no machine is outdated."""
+    """Return whether the run still has a permit to grant or a hook to run.
+
+    This can be true even when all machines are up to date.
+    """
     return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
 
 
 def _has_due_hooks(poll: Poll) -> bool:
     """Return whether any `afterMachine` hook is due to run.
 
-    A new Machine may be unable to become Ready until then, if it has a readiness gate that depends on the hook.
+    A new Machine whose readiness gate depends on such a hook cannot become Ready until the hook has run.
     """
     return any(is_due(poll, record) for record in open_replacements(poll))
 
@@ -162,9 +172,10 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
 
 
 def _repairs_of_another_run(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each pool outside the run's scope that needs a repair of a replacement machine.
+    """Yield a finding for each pool outside this run's scope in which a newly created machine has failed and must be
+    replaced again.
 
-    This run cannot grant permits for that pool, so a new run is needed to finish the replacement.
+    This run cannot grant permits for that pool, so the finding asks for a new run.
     """
     successors = {each.successor for each in open_replacements(poll)}
     for turn in plan(poll):

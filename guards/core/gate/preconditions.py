@@ -99,11 +99,11 @@ def disabled_probes(poll: Poll) -> list[Probe]:
 
 
 def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
-    """Yield each unmet precondition that blocks this removal, with its message.
+    """Yield each unmet precondition that blocks this machine removal, with its message.
 
-    Every unmet precondition blocks removing a machine whose Node works. For a broken machine, only those count that
-    would keep its own replacement from starting. For a machine that was never in service, problems of its host are
-    ignored, so that reverting a bad commit can recover.
+    If the machine's Node works, every unmet precondition blocks. If the machine is broken, a precondition blocks only
+    if it would keep the replacement from starting. If the machine was never in service, problems with its host are also
+    ignored, so that a bad commit can be reverted.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(poll):
@@ -117,7 +117,7 @@ def _concerns(outcome: Outcome, pool: Pool, machines: Collection[str]) -> bool:
 
 
 def against_a_successor(poll: Poll, pool: Pool, machine: str) -> list[Finding]:
-    """Return the unmet preconditions that may keep this machine's replacement from starting."""
+    """Return the unmet preconditions that may keep a new machine from starting in place of this one."""
     return [finding(each) for each in unmet(poll) if _concerns(each, pool, [machine])]
 
 

@@ -87,7 +87,8 @@ def soak_time(poll: Poll, key: str) -> timedelta:
 def has_overrun(poll: Poll, record: Replacement) -> bool:
     """Return whether a machine replacement is overdue.
 
-    It is overdue if it would have finished by now, had the new machine stayed available.
+    That means that the new machine has been Ready, and has had time to start and pass its soak and health checks, but
+    the replacement is still unfinished.
     """
     successor = next((m for m in poll.snapshot.machines_of(record.scope) if m.name == record.successor), None)
     if successor is None or not record.was_ready or (pool := pool_of(poll, record)) is None:
@@ -107,7 +108,9 @@ def pool_of(poll: Poll, record: Replacement) -> Pool | None:
 
 
 def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
-    """Return whether a removed worker cannot be replaced until the control plane has its new Kubernetes version."""
+    """Return whether a removed worker has no replacement yet, and cannot get one until the control plane runs its new
+    Kubernetes version.
+    """
     if record.gone_at is None or record.scale_down or (pool := pool_of(poll, record)) is None:
         return False
     outdated = any(m.name == record.successor and m.outdated for m in poll.snapshot.machines_in(pool))
@@ -118,8 +121,8 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
 def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
     """Return the unfinished replacements that may block the removal of `machines`, which all belong to one pool.
 
-    A machine is not blocked by its own replacement. Nor is a new machine that is not yet available blocked by the
-    replacement that created it.
+    Two kinds are left out: the replacement of one of these machines, and a replacement whose new machine is one of them
+    and is not available yet.
     """
     going = {machine.name for machine in machines}
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)

@@ -1,4 +1,4 @@
-"""The removals that a pool's controller attempts next, and the permits that they need."""
+"""Predict which machines a pool's controller will try to remove next, and which permits it needs for that."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -41,7 +41,7 @@ class Removal:
     machines: tuple[Machine, ...]
     """The machines that the controller is expected to remove.
 
-    Empty if it only lowers a replica count and deletes no Machine.
+    Empty if the write only lowers a MachineSet's replica count, without causing any Machine to be deleted.
     """
     loss: Loss
 

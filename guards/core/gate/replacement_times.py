@@ -28,7 +28,11 @@ class Estimate:
 
 
 def estimate(poll: Poll, pool: Pool) -> Estimate:
-    """Estimate how long one replacement takes in the pool: the slowest recent one, or a guess without history."""
+    """Estimate how long one machine replacement takes in the pool.
+
+    This is the longest of its recent replacements. If none was measured, it is twice the median startup time of the
+    pool's machines, or else the progress timeout.
+    """
     if measured := poll.memory.replacement_times.get(str(pool)):
         return Estimate(max(measured), "the slowest of its last replacements", measured=True)
     ready = (m for m in poll.snapshot.machines_in(pool) if is_ready(m))

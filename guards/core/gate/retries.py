@@ -17,9 +17,9 @@ RECONCILE = timedelta(seconds=24)
 work queue.
 """
 RESYNCING_PROVIDERS = ("kubeadm",)
-"""The control-plane providers whose controller is assumed to resync at the configured `syncPeriod`.
+"""The control-plane providers to which the `syncPeriod` setting applies when estimating a controller's next retry.
 
-The same is always assumed for Cluster API's core controller, which manages the workers.
+The setting always applies to Cluster API's core controller, which manages the workers.
 """
 
 

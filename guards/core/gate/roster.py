@@ -1,4 +1,7 @@
-"""Record each pool's machines at every poll (the roster), to detect removals since then, even between runs."""
+"""Keep a list of each pool's machines (the roster), updated at every poll.
+
+Comparing the stored list with the current machines reveals removals, even those that happened between runs.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -40,7 +43,10 @@ def key_of(pool: Pool) -> str:
 
 
 def groups(poll: Poll) -> Iterator[Group]:
-    """Yield the machines grouped by pool, including deleted pools that the RolloutPermit still records."""
+    """Yield one Group of machines for each pool.
+
+    A deleted pool gets an empty Group if the RolloutPermit still lists it.
+    """
     snapshot, stored = poll.snapshot, gate_of(poll.snapshot).records
     live = [Group(key_of(p), p, snapshot.machines_in(p), 0 if p.deleting else p.replicas) for p in snapshot.pools]
     if not snapshot.pools_of(Scope.CONTROL_PLANE):
@@ -85,10 +91,10 @@ def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
 
 
 def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
-    """Infer which replacements may be in progress in a pool whose machines no earlier poll has recorded.
+    """Guess which replacements are in progress in a pool that no earlier poll has recorded.
 
-    A new machine or a missing replica counts only if there is evidence of a rollout, such as outdated machines.
-    Otherwise the pool is new or scaling up.
+    A new or missing machine may just mean that the pool is new or scaling up. So it counts as a replacement only if
+    there is evidence of a rollout, such as outdated machines.
     """
     now = poll.snapshot.server_time
 
@@ -132,10 +138,10 @@ def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
 
 
 def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
-    """Return when the oldest outdated machine got its spec, or None if no machine is outdated.
+    """Return when the oldest outdated machine was created or last updated in place. None if no machine is outdated.
 
-    Only this pool and those after it in the rollout order are considered. Pools are created and rolled out in that
-    order, so the machines of earlier pools are no evidence of a rollout.
+    Pools that come before `pool` in the rollout order are ignored. They are created and rolled out first, so their
+    machines being older does not show that `pool` is rolling out.
     """
     pools = pools_in_order(poll)
     later = pools[pools.index(pool) :] if pool else pools

@@ -14,9 +14,9 @@ from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""How long to wait for the control plane to start its upgrade before the workers' version skew is reported.
+"""How long a run waits for the control plane to start upgrading before it reports the workers' version skew.
 
-This applies only to a control plane of an unsupported kind.
+The wait applies only if this tool does not support the control plane's kind.
 """
 
 

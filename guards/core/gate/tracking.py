@@ -25,7 +25,7 @@ def tracked(poll: Poll) -> Records:
 
 
 def never_ready(poll: Poll) -> frozenset[str]:
-    """Return the names of the newly created successors whose Node has certainly never been Ready."""
+    """Return the names of the replacement Machines whose Node is known never to have been Ready."""
     return frozenset(each.successor for each in tracked(poll).replacements if each.successor and not each.was_ready)
 
 

@@ -28,7 +28,7 @@ def narrowed(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 def granted(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
     """Return the RolloutPermit's new list of permits: grant those in `wanted`, and revoke all other unused ones.
 
-    Permits that no longer affect the budget or account for a removal are dropped from the list.
+    An old permit stays in the list only while it may still allow a removal, or while it explains a machine's removal.
     """
     snapshot = poll.snapshot
     assert snapshot.whole, "a permit needs fresh lists of every kind"

@@ -25,17 +25,19 @@ Until then, the provider may simply be waiting for a machine to boot.
 
 
 def may_still_retry(poll: Poll) -> bool:
-    """Return whether a controller may still be in back-off, and will retry a machine removal that the gate rejected.
+    """Return whether a controller may still retry a machine removal that the gate rejected, once its back-off ends.
 
-    The run must not time out meanwhile. The configured `syncPeriod` is not used for this, because it may be wrong.
+    The run must not time out before then. The longest possible back-off is assumed, because the configured `syncPeriod`
+    may be wrong.
     """
     return _set_was_rejected(poll) or any(waited < LONGEST_BACK_OFF for _, _, waited in _admitted(poll))
 
 
 def _set_was_rejected(poll: Poll) -> bool:
-    """Return whether the admission policy may recently have rejected the creation of a new MachineSet.
+    """Return whether the admission policy may recently have stopped Cluster API from creating a new MachineSet.
 
-    The policy rejects a new MachineSet as long as a permit for the pool's previous spec has not been revoked.
+    This happens when a pool's spec changes while it has a permit. The policy rejects the new MachineSet until that
+    permit is revoked.
     """
     recent = (p for p in gate_of(poll.snapshot).permits if p.revoked_at and age(p.revoked_at, poll) < LONGEST_BACK_OFF)
     pools = filter(None, (usable_by(permit, poll.snapshot) for permit in recent))
@@ -43,7 +45,11 @@ def _set_was_rejected(poll: Poll) -> bool:
 
 
 def _admitted(poll: Poll) -> Iterator[tuple[Pool, Permit, timedelta]]:
-    """Yield the permitted writes that no controller has made yet, each with how long it has been permitted."""
+    """Yield (pool, permit, age) for each machine removal that the gate allows but that the controller has not started
+    yet.
+
+    The age is how long the removal has been allowed.
+    """
     running = poll.now - poll.memory.started_at
     for permit in counted(poll):
         if permit.revoked_at is None and (pool := usable_by(permit, poll.snapshot)):
@@ -55,7 +61,10 @@ def _admitted(poll: Poll) -> Iterator[tuple[Pool, Permit, timedelta]]:
 
 
 def unused_permits(poll: Poll) -> Iterator[Finding]:
-    """Yield the cause of each unused permit or override. Paused pools are reported separately."""
+    """Yield a finding that explains why a controller has not yet used its permit or override, for each such case.
+
+    Paused pools are skipped, because they are reported separately.
+    """
     for pool, permit, waited in _admitted(poll):
         if waited >= PROMPT and not (pool.paused or poll.snapshot.cluster.paused):
             yield from _cause(poll, pool, permit, waited)
@@ -86,10 +95,10 @@ def _cause(poll: Poll, pool: Pool, permit: Permit, waited: timedelta) -> Iterato
 
 
 def _reported(pool: Pool, machine: Machine | None) -> str:
-    """Return the error that the pool's controller reports. Empty if there is none.
+    """Return the error or the failing health conditions that the pool's controller reports. Empty if there are none.
 
-    Health problems are left out if `machine` is not Ready and the provider tracks each etcd member, because such a
-    provider ignores the health of the member that it removes.
+    Some providers track each etcd member and ignore the health of the one that they remove. With such a provider,
+    health conditions are left out if `machine`, the one to be removed, is not Ready.
     """
     excused = machine is not None and pool.expendable is not None and not is_ready(machine)
     return pool.blocked or ("" if excused else "; ".join(pool.held_up))
@@ -106,10 +115,10 @@ def _was_rejected(pool: Pool) -> bool:
 
 
 def _other_domain(poll: Poll, pool: Pool, machine: Machine | None) -> str:
-    """Return a hint to annotate the permitted Machine for deletion, or "" if that would not help.
+    """Return a hint to put the delete-machine annotation on the permitted Machine, or "" if that would not help.
 
-    If failure domains are tied, the provider may choose a Machine in another domain than predicted. The annotation
-    makes it choose the permitted one.
+    If several failure domains are tied, the provider may try to remove a Machine other than the permitted one. The
+    annotation makes it pick the permitted one.
     """
     by_domain = backs_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
     if machine is None or machine.goes_first or not by_domain or is_open(poll.snapshot, pool):

@@ -21,9 +21,10 @@ def _label(number: int) -> str:
 
 
 def unsupported_step(running: Collection[str], wanted: str) -> tuple[RuleId, str] | None:
-    """Return why a control plane at the `running` versions cannot change to `wanted`, or None if it can.
+    """Return why the control plane cannot change to the Kubernetes version `wanted`, or None if it can.
 
-    Going back to the oldest minor version that is still running is always allowed.
+    `running` holds the versions that its machines run now. Going back to the oldest minor version among them is always
+    allowed.
     """
     known = {version: number for version in running if (number := minor(version)) is not None}
     target = minor(wanted)

@@ -24,9 +24,9 @@ Feature = Callable[[Poll, Pool, Removal], Iterator[Wait]]
 
 
 def suspended_in_argo(poll: Poll, _pool: Pool, _removal: Removal) -> Iterator[Wait]:
-    """Yield a wait while the Workflow is suspended in Argo.
+    """Delay the next machine removal while the Workflow is suspended in Argo.
 
-    Argo's Suspend does not affect a running pod, so the pod itself must stop granting permits.
+    Suspending a Workflow does not affect a running pod, so the pod itself must stop granting permits.
     """
     if poll.memory.workflow.suspended:
         yield Wait("suspended", "the Workflow is suspended in Argo", key="argo", command=commands.resume(poll))
@@ -36,14 +36,15 @@ ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
 FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)
-"""The functions that yield the last waits before a removal.
+"""The functions that yield the final delays before a machine's removal, namely its `beforeMachine` hooks.
 
-ALWAYS, FOR_DATA, SCHEDULED and LAST are awaited in that order. Approval is requested only after the earlier waits end.
+The four groups of delays are awaited in this order: ALWAYS, FOR_DATA, SCHEDULED, LAST. Approval is requested only after
+the delays before it have ended.
 """
 
 
 def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
-    """Return the deliberate waits that must end before a removal is permitted."""
+    """Return the intentional delays, such as a soak or an approval, that must end before this removal is permitted."""
     subject, before = str(pool), str(removal)
     if poll.memory.observes:
         return tuple(each for each in poll.memory.waits if each.pool == subject and each.before)
@@ -54,9 +55,9 @@ def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
 
 
 def waits_to_close(poll: Poll, record: Replacement) -> list[Wait]:
-    """Return the hooks, soak time and health checks that a replacement must still wait for to be complete.
+    """Return the hooks, soak time and health checks that must still finish before this replacement is complete.
 
-    This is used when no further machine is to be removed after it.
+    A step waits for them after its last replacement, when no further machine is to be removed.
     """
     subject = str(pool_of(poll, record) or record.pool)
     if poll.memory.observes:

@@ -20,7 +20,10 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 PROOF_PERIOD = timedelta(minutes=5)
-"""The time allowed for an action's effect to appear. A machine that has not rebooted by then missed the request."""
+"""How long to wait for a requested reboot or delete to take effect.
+
+After that, the request is assumed not to have been carried out.
+"""
 BOOT_TOLERANCE = timedelta(seconds=30)
 """The clock tolerance for confirming a reboot: a boot that began this long before the action may
 still be its effect.
@@ -39,7 +42,7 @@ class Order:
     rung: Rung
     machine: Machine
     why: str
-    """A one-line summary of the evidence for the action (S-16)."""
+    """A one-line summary of the evidence that justifies the reboot or delete (safety rule S-16)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,9 +101,9 @@ def _is_silent(machine: Machine, answers: Round) -> bool:
 
 
 def _others_answer(machine: Machine, answers: Round) -> bool:
-    """Return whether most other machines respond.
+    """Return whether most of the other machines responded to their Talos API queries.
 
-    If they do not, or none was queried, the pod's network may be at fault.
+    If they did not, or none was queried, the fault may be in this pod's network rather than in `machine`.
     """
     others = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
     return 2 * sum(isinstance(answer, Answer) for answer in others) > len(others)
@@ -190,7 +193,8 @@ def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advi
 def _goes_on(poll: Poll, scope: Scope) -> bool:
     """Return whether the rollout of the control plane or workers (`scope`) made progress within the last `stuckAfter`.
 
-    If two machines may be unavailable, a rollout can make progress even though one has been down since before it began.
+    A stuck machine need not stop a rollout. With a budget of two, the others can still be replaced while one has been
+    down since before the run.
     """
     return poll.now - poll.memory.progress[scope].at < poll.parameters.stuck_after
 

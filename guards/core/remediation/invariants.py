@@ -81,7 +81,11 @@ def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) ->
 def _counted(
     machine: Machine, action: Action, ledger: LeaseState, snapshot: Snapshot, parameters: Parameters
 ) -> Iterator[str]:
-    """Yield the violated invariants about what the Lease must record before a reboot or delete (S-4, S-5, S-8)."""
+    """Yield each safety invariant that the Lease's record of reboots and deletes violates.
+
+    The last 24 hours may hold at most `maxRemediations` actions (S-4). This action must be recorded exactly once for
+    this Machine (S-5), and must be the only one that is marked as intended (S-8).
+    """
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
     recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]
     if len(recent) > parameters.max_remediations:

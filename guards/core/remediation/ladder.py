@@ -40,9 +40,10 @@ def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Ru
 
 
 def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
-    """Return the first remediation action for a stuck machine, normally a reboot.
+    """Return the action for a stuck machine that has not been rebooted yet.
 
-    Escalate to a delete if the machine's Talos API has stayed unreachable.
+    This is normally a reboot. If the machine's Talos API has stayed unreachable, it cannot be rebooted, so a delete is
+    considered instead.
     """
     refused = refusals(ledger, machine.uid)
     if len(refused) >= REFUSALS:

@@ -33,9 +33,10 @@ def match(
     own: Mapping[str, int],
     answers: Mapping[str, Answer | Unanswered],
 ) -> Matches:
-    """Match each etcd member to its Machine: `target`, the machine to remediate, or one of the `others`.
+    """Work out which etcd member belongs to which Machine.
 
-    Only `target` may have no member. `own` holds the member ID that each of the `others` reports for itself.
+    `target` is the stuck machine. It may lack a member, but each of the `others` must have one. `own` holds the member
+    ID that each of the `others` reported for itself, by Machine UID.
     """
     machines = (target, *others)
     names = {m.uid: frozenset(_names(m, answers.get(m.uid))) for m in machines}

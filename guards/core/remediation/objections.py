@@ -28,9 +28,10 @@ from guards.shared.values import Deletion
 
 STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
-"""How long the API servers must have been reachable before remediation is allowed.
+"""How long the API servers must have been continuously reachable before a machine may be rebooted or deleted.
 
-STEADY_LOOKS is the minimum number of polls in that time. Right after an outage, all machines appear to be down.
+The delay is needed because all machines appear to be down right after an outage. That time must also include at least
+STEADY_LOOKS polls.
 """
 
 WORKING_STAGES = ("booting", "running")
@@ -56,9 +57,10 @@ class Case:
 
     @property
     def deletion(self) -> Deletion | None:
-        """Return the machine's deletion state, which includes whether its etcd member would be removed safely.
+        """Return the facts about deleting this machine, including whether its etcd member would be removed safely.
 
-        None if the proposed action is a reboot, or if the control-plane provider has no pre-terminate hook for etcd.
+        None if the proposed remediation is a reboot, or if the control-plane provider has no pre-terminate hook for
+        etcd.
         """
         pools = self.poll.snapshot.pools if self.rung.action is Action.DELETE else ()
         return next((each for pool in pools for each in pool.deletions if each.machine == self.machine.name), None)
@@ -74,8 +76,8 @@ class Case:
 
     @property
     def slots(self) -> int:
-        """Return the total desired replicas of the pools that must be healthy before this machine is rebooted or
-        deleted.
+        """Return how many machines there should be in the pools that must be healthy for this remediation: the sum of
+        their `replicas`.
         """
         return sum(pool.replicas for scope in self._scopes for pool in self.poll.snapshot.pools_of(scope))
 
@@ -85,10 +87,10 @@ class Case:
 
 
 def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scopes whose other machines must all be healthy before a machine in `scope` is remediated.
+    """Return the scopes (control plane, workers) that must be healthy before a stuck machine in `scope` is remediated.
 
-    A worker needs a healthy control plane, or its replacement is not created. A control-plane machine needs healthy
-    workers only if both share one budget, because the stalled control plane may be the reason why a worker is missing.
+    A stuck worker needs a healthy control plane, or its replacement would not be created. A stuck control-plane machine
+    needs healthy workers only if both share one budget, because it may itself be the reason why a worker is missing.
     """
     return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)
 

@@ -43,7 +43,7 @@ def advance(memory: RunState, snapshot: Snapshot, parameters: Parameters) -> Pol
 
 
 def _note_down_before(poll: Poll) -> RunState:
-    """Record the machines that were already down at the run's first poll with connectivity."""
+    """Record which machines were already down when the run could first reach the workload cluster."""
     if poll.memory.good_at is not None or is_unreachable(poll.snapshot):
         return poll.memory
     others = (m for m in poll.snapshot.machines if m.deleting_since is None and not is_ready(m))

@@ -32,9 +32,10 @@ SOON = timedelta(seconds=3)
 
 
 def with_rounds(poll: Poll, step: Scope) -> Poll:
-    """Update each machine's round, and start the rounds that are missing.
+    """Update the list of rounds in the run state: advance the existing ones, and add one for each machine that needs
+    it.
 
-    A round is the group of Workflow steps that shows one machine's replacement.
+    A round is the group of Workflow steps that shows one machine's replacement in the Argo UI.
     """
     display = poll.memory.workflow.display
     if not display.active:
@@ -67,7 +68,7 @@ def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
 
 
 def without_rounds(poll: Poll, why: str) -> Poll:
-    """Return the poll with every machine's group of Workflow steps marked as ended.
+    """Return the poll with the Argo steps that display each machine's replacement marked as finished.
 
     Call this when the step that supervises the rollout is about to exit.
     """
@@ -91,10 +92,10 @@ def next_poll(poll: Poll) -> timedelta:
 
 
 def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield the rounds (per-machine groups of Workflow steps) needed for the replacements in progress.
+    """Yield a Round, the group of Workflow steps for one machine, for each replacement in progress.
 
-    If the current `control-plane` or `workers` step is about to end, no new round is started, because it would only
-    fail. The next step handles that replacement.
+    No new Round is started if the current `control-plane` or `workers` step is about to end, because it would only
+    fail. The next step then handles that replacement.
     """
     ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
     for record in open_replacements(poll):
@@ -123,10 +124,10 @@ def _waits_for(poll: Poll, record: Replacement, machine: str) -> Stage:
 
 
 def _of_removals(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield a `Round` for each machine to be removed next: the Workflow steps that show its replacement and run its
-    hooks.
+    """Yield a `Round` for each machine that is to be removed next.
 
-    The `beforeMachine` hooks run for only one machine at a time, and only after all due `afterMachine` hooks have run.
+    A round is the group of Workflow steps that shows one machine's replacement and runs its hooks. The `beforeMachine`
+    hooks run for only one machine at a time, and only after all due `afterMachine` hooks have run.
     """
     may_prepare = not any(is_due(poll, record) for record in open_replacements(poll))
     pending = ((turn, removal) for turn in plan(poll) for removal in turn.removals)
@@ -176,10 +177,11 @@ def _record_of(poll: Poll, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """End the rounds queued before `first` that would delay its hooks, or whose machine is no longer the next to be
-    replaced.
+    """Make way for the round `first` by ending rounds that are queued before it.
 
-    A round is the group of Workflow steps for one machine's replacement. The Workflow shows only one round at a time.
+    A round is the group of Workflow steps for one machine's replacement, and the Workflow shows only one at a time. A
+    queued round is ended if it would delay the hooks of `first`, or if its machine is no longer the next to be
+    replaced.
     """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds

@@ -87,9 +87,10 @@ def _judge(poll: Poll, scope: Scope) -> Verdict:
 
 
 def _may_be_scaling(poll: Poll) -> bool:
-    """Return whether a change of replicas may explain the machine counts.
+    """Return whether surplus or deleting machines may be due to scaling.
 
-    Machines are listed at every poll, so they can show such a change before the cached pool does.
+    Machines are listed at every poll, but pools are cached. A change of `replicas` can therefore show in the machines
+    first.
     """
     idle = (pool for pool in poll.snapshot.pools if not is_replacing(poll, pool))
     shrinking = any(m.deleting_since is not None for pool in idle for m in poll.snapshot.machines_in(pool))
@@ -188,7 +189,7 @@ def _pauses(poll: Poll) -> list[Finding]:
 
 
 def _causes(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | str]:
-    """Return the reasons for a timeout that the state of the machines does not show."""
+    """Return further causes to list in a timeout message: paused objects, and pools whose new machines keep failing."""
     losses = ((pool, lost(poll, pool)) for scope in scopes for pool in poll.snapshot.pools_of(scope))
     loops = [
         f"a stable replacement in {pool} ({count} in a row were lost)" for pool, count in losses if count > RETRIES

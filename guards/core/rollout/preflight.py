@@ -72,7 +72,7 @@ def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str
 def _is_within_budget(poll: Poll) -> bool:
     """Return whether no machine has failed and no unavailability budget is exceeded.
 
-    If so, a run that a newer run has superseded can simply end. If not, it continues its preflight checks.
+    Preflight ends a run early in favor of a newer run only if this is true.
     """
     failed = any(_has_failed(machine, poll) for machine in poll.machines)
     return not failed and not any(violations(poll)) and all(map(_is_on_the_way, budgets(poll)))
@@ -124,10 +124,9 @@ def step_may_begin(poll: Poll, ledger: LeaseState) -> Result | None:
 
 
 def refused_too_soon(poll: Poll, ledger: LeaseState) -> str | None:
-    """Return why preflight should wait instead of refusing the run, such as a scale-up in progress. None if it should
-    refuse.
+    """Return a reason for preflight to keep waiting instead of refusing the run, or None if it should refuse now.
 
-    It waits only if the refusal is due solely to a machine state that may be temporary.
+    Preflight waits only if the sole problem is a machine state that may be temporary, such as a scale-up in progress.
     """
     at_rest = poll.snapshot.cluster.control_plane_initialized and _is_at_rest(poll)
     if any(provider_fits(poll)) or any(remediation_is_supported(poll)):
@@ -152,10 +151,11 @@ def refused_too_soon(poll: Poll, ledger: LeaseState) -> str | None:
 
 
 def _may_recover(counts: Counts, poll: Poll) -> bool:
-    """Return whether preflight can safely wait, instead of failing, when too many machines are down.
+    """Return whether preflight can safely wait for down machines to recover, instead of failing because too many are
+    down.
 
-    It can if the machines may just be rebooting, no permit is outstanding, and etcd is within its unavailability
-    budget.
+    It can if they may just be rebooting, no permit is outstanding, and no more control-plane machines are down than the
+    budget allows.
     """
     lasting = [m for m in counts.not_ready if m.deleting_since is not None or not may_come_back(m, poll)]
     members = [m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if counts_as_down(m, poll)]
@@ -164,7 +164,10 @@ def _may_recover(counts: Counts, poll: Poll) -> bool:
 
 
 def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether the budget is exceeded only by machines that are starting after a scale-up since the last run."""
+    """Return whether a scale-up since the last run explains why the budget is exceeded.
+
+    That is so if the budget would be met without the added machines that are still starting.
+    """
     pinned = ledger.progress.pinned if ledger.progress else {}
     asked = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
     starting = sum(may_be_starting(machine, poll) for machine in counts.not_ready if machine.deleting_since is None)
@@ -174,7 +177,10 @@ def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
 
 
 def _is_at_rest(poll: Poll) -> bool:
-    """Return whether the run's pools exist with nothing to roll out, and the control plane is within its budget."""
+    """Return whether the run's pools exist and have nothing to roll out.
+
+    False if more control-plane machines are down than the budget allows.
+    """
     scopes = poll.scopes_with_pools
     if not scopes or (Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes):
         return False
@@ -209,10 +215,10 @@ def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
 
 
 def _down_at_rest(poll: Poll, seen: str, ledger: LeaseState) -> Result | None:
-    """Return the preflight result for a cluster that has machines down or missing, but none outdated.
+    """Return the preflight result for a cluster in which no machine is outdated, but some are down or missing.
 
-    Return None if the run should go on and supervise those machines while Cluster API handles them. A failed machine
-    fails the run, because nothing would replace it.
+    If a machine has failed, the run fails too, because nothing would replace it. Return None if the run should start
+    and watch Cluster API bring the machines up.
     """
     if any(_has_failed(machine, poll) for machine in poll.machines):
         return _end(Decision.UNHEALTHY, f"{seen}; {_repair(poll)}", Exit.REFUSED)
@@ -237,7 +243,7 @@ def _repair(poll: Poll) -> str:
 def _has_failed(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than the rollout.
 
-    A machine that no pool owns never counts as a starting replacement.
+    If no pool owns the machine, the rollout excuses it only while it is being deleted, not while it is starting.
     """
     if machine.foreign:
         return machine.deleting_since is None and counts_as_down(machine, poll)

@@ -1,9 +1,10 @@
 """Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
 
-Finished Workflows are kept for RUN_KEPT. If a more recent change has no Workflow, its trigger event was lost.
+Finished Workflows are kept for RUN_KEPT. So if a change is more recent than that and has no Workflow, its trigger event
+was lost.
 
-An older change is left to an operator, because its Workflow may have been deleted already. A run started now might also
-roll out a later commit that changed only workers.
+An older change is left to an operator, for two reasons. Its Workflow may have been deleted already. And a new run might
+also roll out a later commit that changed only workers.
 """
 
 from dataclasses import dataclass
@@ -22,7 +23,9 @@ class Need(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ControlPlaneGeneration:
-    """The fields of one control plane that determine whether a run is triggered for it."""
+    """A control plane's identity and `metadata.generation`, with the other facts that determine whether its spec change
+    triggers a run.
+    """
 
     namespace: str
     name: str
@@ -35,11 +38,13 @@ class ControlPlaneGeneration:
     """The time since which the spec has not changed. None if the API server does not record it."""
     kind: str = "TalosControlPlane"
     labelled: bool = True
-    """Whether this kind identifies its Cluster by a label instead of an owner reference."""
+    """True if this control-plane kind names its Cluster in the cluster-name label, False if in an owner reference."""
 
     @property
     def run(self) -> str:
-        """Return the name of the Workflow that is triggered for the control plane's current `metadata.generation`."""
+        """Return the name of the Workflow that the control plane's current `metadata.generation`
+        should have triggered.
+        """
         return triggered_workflow(self.name, self.uid, self.generation)
 
     def __str__(self) -> str:

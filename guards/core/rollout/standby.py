@@ -43,17 +43,17 @@ This gives Argo Events time to start a new run, and GitOps time to apply the nex
 
 @dataclass(frozen=True, slots=True)
 class Standby:
-    """The input of the `wait` step's decision, in addition to the poll."""
+    """The facts, besides the Poll, that the `wait` step needs to decide whether to keep waiting."""
 
     step: Scope
-    """The scope of the step that is waiting."""
+    """The part of the rollout that is waiting to continue: the control plane or the workers."""
     approval: Approval | None
     """The approval that the run has requested, or None."""
     spec_since: datetime
     """The time at which this pod first saw the pools' current specs."""
     newer_run: str = ""
-    """The name of a newer, unfinished Workflow that was started automatically because the control
-    plane's spec changed.
+    """The name of an unfinished Workflow that is newer than this run and was triggered by a change to the control
+    plane's spec.
     """
 
 
@@ -68,10 +68,10 @@ def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool
 
 
 def checked(approval: Approval | None, memory: RunState) -> Approval | None:
-    """Return the approval, marked as void if it was given by accident.
+    """Return the approval, marked as void if it was only a side effect of `argo resume`.
 
-    That happens when someone resumes a Workflow that was suspended by hand, because the resume also ends the wait for
-    approval.
+    A user may suspend the whole Workflow while it waits for approval. Resuming it also ends that wait, which must not
+    count as approving.
     """
     if approval and approval.resumed and approval.id == memory.suspended_approval:
         return replace(approval, void=True)
@@ -79,10 +79,10 @@ def checked(approval: Approval | None, memory: RunState) -> Approval | None:
 
 
 def while_waiting(poll: Poll, step: Scope) -> Poll:
-    """Record in the run state what the run is waiting for, and since when. Called at each poll of the `wait` step.
+    """Record in the run state what the run is waiting for, and since when.
 
-    All time in this step counts as waiting time. If the run is blocked by something other than an intentional delay,
-    start the timer for alerting an operator.
+    The `wait` step calls this at each poll, and all its time counts as waiting time. If the run is blocked by anything
+    but an intentional delay, such as a soak, this also starts the timer that alerts an operator.
     """
     before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
@@ -116,9 +116,11 @@ def _approval_has_ended(_look: Poll, standby: Standby) -> Iterator[str]:
 
 
 def _other_approval_is_needed(poll: Poll, standby: Standby) -> Iterator[str]:
-    """Yield a reason to leave the `wait` step if the requested approval is no longer needed, or another one is needed.
+    """Yield a reason to leave the `wait` step if the approval that it asked for is no longer needed, or a different one
+    is.
 
-    Yield nothing while a machine's health flaps. Each flap changes which pool is next, and would restart the step.
+    Yield nothing while a machine switches between Ready and not Ready. Each switch changes which pool is next, and
+    would restart the step.
     """
     found, asked = only_waits(poll, standby.step), standby.approval.key if standby.approval else ""
     needed = next((each for each in found if each.rule == "approval"), None)
@@ -143,9 +145,10 @@ REASONS_TO_ROLL: tuple[Callable[[Poll, Standby], Iterator[str]], ...] = (
     _other_approval_is_needed,
     _nothing_is_left,
 )
-"""The functions that yield reasons for the `wait` step to end, so that the rollout continues.
+"""The functions that each yield reasons to end the `wait` step and continue the rollout.
 
-While such a reason applies, the rollout step must not suspend the run for the same wait again, or the run would loop.
+While one of these reasons applies, the rollout step must not start the same wait again. Otherwise the run would
+alternate between the two steps forever.
 """
 
 

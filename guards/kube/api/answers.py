@@ -87,7 +87,10 @@ def failure(answer: Response, what: str) -> KubeError:
 
 
 def refusal(answer: Response, what: str, doubt: str) -> KubeError:
-    """Return the error for a write with a non-2xx status: rejected, throttled, or of unknown outcome (`doubt`)."""
+    """Return the error for a write that got a non-2xx status.
+
+    The message begins with `what`, or with `doubt` if the write may have been applied despite the error.
+    """
     error = failure(answer, what)
     if answer.status == 429:
         return Unreachable(f"{error}; not applied: repeat the safety checks")

@@ -220,9 +220,9 @@ class Client:
         return self._clock.server_ahead()
 
     def wait(self, seconds: float) -> frozenset[Kind]:
-        """Wait up to `seconds` for a watch event, and return the changed kinds.
+        """Wait up to `seconds` for a watch event, and return the kinds that changed.
 
-        Events do not cut the rate-limit delay short.
+        If the rate limit for reads requires a pause, that pause comes first, and an event does not end it early.
         """
         still = min(self.reads.owed(), seconds)
         if still > 0:
@@ -303,7 +303,10 @@ def _present(**values: str | None) -> dict[str, str]:
 
 
 def _the_one(kind: Kind, version: str, namespace: str, name: str) -> Callable[[Response, str], Object]:
-    """Return a parser for a success response that verifies the object's kind, namespace and, unless empty, name."""
+    """Return a function that parses a successful response and checks that it holds the requested object.
+
+    The kind and namespace must match. So must the name, unless `name` is empty.
+    """
 
     def read(answer: Response, what: str) -> Object:
         found = answers.document(answer, what, _api_version(kind, version), kind.name)

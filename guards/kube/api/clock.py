@@ -1,7 +1,7 @@
-"""The current time on a monotonic clock, and the offset of the API server's clock from it.
+"""A clock that never jumps, and an estimate of how far the API server's clock differs from it.
 
-Durations between polls use only the monotonic clock, so setting the local or the server's clock cannot change them. The
-wall clock is read once, for the time before the first response.
+Durations between polls use only this monotonic clock, so setting the local or the server's clock cannot change them.
+The local wall clock is read once, to provide the time until the API server first responds.
 """
 
 import threading

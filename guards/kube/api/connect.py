@@ -37,10 +37,10 @@ def connect(
 
 
 def _in_pod(environ: Mapping[str, str], account: Path) -> bool:
-    """Return whether to use the in-cluster configuration.
+    """Return whether to connect with the pod's ServiceAccount instead of a kubeconfig.
 
-    This includes a pod without a token if there is no kubeconfig either, because the missing token is the more useful
-    error.
+    This is also True in a pod that has neither a token nor a kubeconfig, so that the error message names the missing
+    token.
     """
     if (account / "token").exists():
         return True

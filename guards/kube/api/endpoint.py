@@ -31,7 +31,10 @@ class Endpoint:
 
 
 class Connection:
-    """The selected endpoint, which can be reloaded when its credentials are rejected."""
+    """The address and credentials of the API server in use.
+
+    They can be reloaded if the server rejects the credentials.
+    """
 
     def __init__(
         self, context: str, namespace: str, load: Callable[[], Endpoint], overruled: tuple[str, ...] = ()
@@ -56,8 +59,9 @@ class Connection:
 
 
 def sendable(value: str, source: str) -> str:
-    """Return the header value, or raise NotConfigured if it is invalid: the HTTP library's error
-    would quote the token.
+    """Return the Authorization header value, or raise NotConfigured if it has invalid characters.
+
+    This is checked here because the HTTP library's own error message would reveal the token.
     """
     if not re.fullmatch("[!-~]+ [!-~]+", value):
         raise NotConfigured(f"{source}: the token contains invalid characters. Next: check where it comes from")

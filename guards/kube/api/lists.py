@@ -65,8 +65,8 @@ class Pager:
 class Versions:
     """Tracks the highest resourceVersion of each collection, to detect responses with an older state.
 
-    If the responses stay old, the API server is not just lagging: it was restored from a backup. What the run has
-    learned about its objects is then invalid.
+    Old responses may come from a lagging API server. If they persist, the server was restored from a backup, and what
+    the run knows about its objects is invalid.
     """
 
     def __init__(self, monotonic: Callable[[], float]) -> None:

@@ -48,9 +48,10 @@ class Limits:
     page: int | None = None
     """The number of objects per list page. None for the default."""
     page_bytes: int | None = None
-    """The target size limit of a list page in bytes, or None. A larger page is requested again with fewer objects.
+    """The preferred maximum size in bytes of one page of a list response. None if there is no such maximum.
 
-    A page with a single object may exceed this, up to the hard limit in the field `body`.
+    A larger page is requested again with fewer objects. A page with a single object is limited only by the field
+    `body`.
     """
 
 
@@ -145,7 +146,10 @@ class Transport:
         return b"".join(pieces)
 
     def _dial(self, connect: Callable[[], socket.socket]) -> socket.socket:
-        """Resolve and connect in another thread, and wait for it only until the exchange is stopped."""
+        """Resolve the host name and connect in another thread, and return the socket.
+
+        Raise TimeoutError if the request's deadline passes first, or if `close` is called.
+        """
         dialing = self._dialing = Future()
         if self._late:
             raise TimeoutError

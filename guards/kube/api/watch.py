@@ -80,8 +80,8 @@ class Collection:
 class Watcher:
     """Watches one Kubernetes kind for the life of the process, and restarts the watch after any failure.
 
-    If events may have been missed, it reports the kind as changed. The `turn` callback blocks until the next watch may
-    start.
+    If events may have been missed, it reports the kind as changed. Before each watch it calls `turn`, which blocks
+    until the rate limit allows the request.
     """
 
     def __init__(
@@ -98,7 +98,7 @@ class Watcher:
         self._refused = 0
         """The resourceVersion that the server rejected as expired.
 
-        The kind is relisted, and watched from any newer version.
+        The kind is then listed again. Later watches ask to resume only from a newer resourceVersion.
         """
         self._lost = False
 

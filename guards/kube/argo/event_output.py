@@ -26,7 +26,10 @@ def input_of(node: Object, name: str) -> str:
 
 
 def events_of(node: Object) -> list[Event]:
-    """Return the events, without those of unknown types. Empty if the output is missing or invalid."""
+    """Return the run events in an Argo node's `events` output, skipping unknown event types.
+
+    Empty if that output is missing or invalid.
+    """
     return _decoded(_rows(node))
 
 

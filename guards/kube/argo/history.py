@@ -41,9 +41,11 @@ def history(workflow: Object) -> History:
 def replaced(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
-    The steps' `end` events and the exit hook's output each report the count so far. Any of them may be lost, so the
-    highest is used. Older versions of this tool reported too few, so for their runs the replacements in the `timeline`
-    output are also counted.
+    Each step records the count so far when it ends, and so does the exit handler. Any of these values may be lost, so
+    the highest is used.
+
+    Older releases of this tool recorded too low a count. For their runs, the replacements in the steps' stored logs
+    (the `timeline` output) are counted too.
     """
     readings = [int(value) for node in nodes_of(workflow) if (value := output(node, "replaced")).isdecimal()]
     if ends := _ends(workflow):

@@ -39,16 +39,19 @@ class Step:
 
 
 def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
-    """Return the nodes that wait for the fleet's semaphore. A run in watch mode skips them."""
+    """Return the Argo nodes that wait for the `maxConcurrentClusters` semaphore.
+
+    A run in watch mode skips these nodes.
+    """
     return [node for node in nodes if text(node, "templateName") in QUEUES and text(node, "type") == "Steps"]
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """Return the results of the Workflow's steps, oldest first. A step that was repeated appears only with its last
-    result.
+    """Return the results of the Workflow's steps, oldest first. A step that ran more than once appears only with its
+    last result.
 
-    A repeated preflight discards the results of all earlier steps. If it ran as part of the workers' rollout, it
-    discards only the workers' results.
+    When preflight runs again, the results from before it are dropped. If it runs again only for the workers, only the
+    workers' results are dropped.
     """
     found: list[Step] = []
     for name, nodes in executions(workflow):

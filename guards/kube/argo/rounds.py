@@ -71,10 +71,10 @@ def pools_shown(nodes: Object) -> list[str]:
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
-    """Return the Argo node of `step` (control-plane or workers) that runs in parallel with the per-machine steps whose
-    `id` input is `sequence`.
+    """Return the Argo node of the step (control-plane or workers) that supervises a series of per-machine steps.
 
-    Empty until Argo has stored that node.
+    `sequence` is the `id` input of that series, which runs in parallel with the step. Empty until Argo has stored the
+    node.
     """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")

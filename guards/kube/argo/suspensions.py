@@ -30,7 +30,10 @@ class Suspension:
 
     @property
     def spec(self) -> str:
-        """Return the hash of the pools' specs for which this suspension asks approval."""
+        """Return the hash of all pool specs at the time this approval was requested.
+
+        It identifies the change to approve.
+        """
         return self.key.partition(":")[0]
 
 

@@ -12,9 +12,9 @@ ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 
 
 def triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
-    """Build the triggered Workflow, using only fields that `templateReferencing: Strict` allows.
+    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in ARGUMENTS.
 
-    `values` has one entry for each of ARGUMENTS.
+    The Workflow uses only the fields that Argo allows under `templateReferencing: Strict`.
     """
     described = run_metadata(values["clusterName"], values["clusterNamespace"], Scope.ALL.value)
     described["labels"] |= instance_labels(instance_id)

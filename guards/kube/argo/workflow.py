@@ -25,10 +25,10 @@ SETTLE = timedelta(seconds=30)
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""Matches the names of Argo nodes inside the exit handler or the per-machine steps.
+"""Matches the names of the Argo nodes inside the exit handler or the per-machine steps.
 
-These nodes are skipped when looking for a failed step that the user added. The control-plane or workers step handles
-failures of the per-machine steps.
+The search for a failed user-added step ignores these nodes. If a per-machine step fails, the control-plane or workers
+step handles the failure.
 """
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -62,7 +62,10 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
 
 
 def judge(workflow: Object, parameters: Parameters) -> Result | None:
-    """Return the run's result from its nodes, or None while a step is unfinished. The first failed step decides."""
+    """Return the run's result from the Argo nodes in the Workflow's status, or None while a step is unfinished.
+
+    If steps have failed, the first of them determines the result.
+    """
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
     result = without_slot(workflow) or _of_steps(workflow, parameters)
@@ -146,7 +149,7 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _of_finished(steps: list[Step]) -> Result | None:
-    """Return the result of a run whose steps all succeeded, or None if more steps must follow.
+    """Return the run's result, given that all its steps so far succeeded. None if the run still had steps to execute.
 
     The `preflight` step may run again after the `control-plane` step. If it then finds the workers up to date, the
     rollout is complete.
@@ -199,9 +202,8 @@ def _failure(step: Step) -> Result:
 def of_message(message: str, node: Object | None = None) -> Result | None:
     """Parse Argo's message for a failed pod, such as `main: Error (exit code 3): …`, into a Result.
 
-    Return None if the message has no known exit code. The exit code always comes from the message. The reason and the
-    suggested commands come from the `end` event in the outputs of the Argo node `node`, if that event has the same exit
-    code.
+    Return None if the message has no known exit code. If the pod's Argo node (`node`) recorded an `end` event with the
+    same exit code, take the reason and the suggested commands from that event.
     """
     match = _CODE.search(message)
     if match is None or int(match[1]) not in set(Exit) or int(match[1]) == Exit.DONE:

@@ -227,7 +227,11 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
 
 
 def _belongs(row: MachineRow, rows: Rows, owners: _Owners) -> tuple[str, str, tuple[str, ...]]:
-    """Return (pool name, why the machine is orphaned, why it is outdated). Parts that do not apply are empty."""
+    """Return a Machine's pool name, the reason why it is orphaned, and the reasons why it is outdated.
+
+    An orphaned Machine has only the second value, and the other two are empty. For a Machine in a pool, the second is
+    empty.
+    """
     if row.cluster != rows.cluster.name:
         return "", f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName", ()
     if rows.control_plane and _is_of(row, rows.control_plane):

@@ -41,9 +41,10 @@ _FIELD_NAME = re.compile(r"|-|\d{1,3}|v1alpha1|[A-Za-z][a-z]{1,15}([A-Z][a-z]{2,
 
 
 def redacted(message: str) -> str:
-    """Remove what a bootstrap error may quote from a Talos configuration.
+    """Return a bootstrap error message without the parts that may quote the Talos configuration.
 
-    Talos appends the rejected YAML on further lines, and decoders quote single values.
+    These are the lines after the first, where Talos appends the rejected YAML, and the single values that decoders
+    quote.
     """
     first, _, rest = message.strip().partition("\n")
     line = _LITERAL.sub("…", first[: 2 * LONGEST_CAUSE])

@@ -32,13 +32,15 @@ class Infrastructure:
     _denied: dict[Kind, str] = field(default_factory=dict)
 
     def ask_again(self) -> None:
-        """Forget the denied permissions, because the Role may have been extended since."""
+        """Clear the cache of infrastructure kinds that RBAC did not allow reading, because the Role may have been
+        extended since.
+        """
         self._denied.clear()
 
     def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
-        For a reference with an empty name, only check that objects of its kind can be read.
+        A reference in `named` may have an empty name. It then only tests that objects of its kind can be read.
         """
         found: Origins = {}
         reasons = []

@@ -55,9 +55,9 @@ class Listings:
         return self.once(kind, lambda: self._fresh(kind, read, self._labels if labels is None else labels))
 
     def complete(self, kind: Kind, read: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
-        """Return the parsed objects of a kind. If a required object is not in the cache, list them again once.
+        """Return all parsed objects of a kind. If the cache lacks a required object, fetch the list again, once.
 
-        `needed` identifies the required objects, by the values that the function `key` returns for them.
+        `needed` holds the keys of the required objects, and the function `key` returns an object's key.
         """
         fresh = kind not in self._seen
         found = self.all(kind, read)

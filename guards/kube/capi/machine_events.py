@@ -1,4 +1,4 @@
-"""Read the events with which a control-plane provider explains why a Machine waits."""
+"""Read the Kubernetes Events in which a control-plane provider explains why it is delaying a Machine's deletion."""
 
 from collections.abc import Iterable
 

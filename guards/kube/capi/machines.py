@@ -97,8 +97,10 @@ class MachineRow(MachineFacts):
 
 
 def machine_row(item: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
-    """Parse a Machine. `required_conditions` is the whole run parameter of that name, with its entries for both
-    control-plane machines and workers.
+    """Parse a Machine.
+
+    `required_conditions` may hold entries for both control-plane machines and workers. Only those that apply to this
+    Machine are used.
     """
     where = NEW[version]
     new, old = bool(items(item, *where)), bool(items(item, *OLD[version]))
@@ -184,11 +186,13 @@ def _sight(item: Object, where: tuple[str, ...]) -> Sight:
 
 
 def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """Return whether each readiness gate of a control-plane Machine is either True, or Unknown for lack of
-    connectivity.
+    """Return whether a control-plane Machine's readiness gates show nothing worse than lost connectivity.
 
-    After one failed connection to etcd, KubeadmControlPlane sets a readiness gate of every Machine to Unknown. A
-    different controller computes Ready from the gates, so Ready can still be Unknown just after they are True again.
+    Each gate must be True, or Unknown because of a failed connection. KubeadmControlPlane sets a gate of every Machine
+    to Unknown after a single failed connection to etcd.
+
+    Gates that are all True count too. A different controller computes Ready from them, so Ready can stay Unknown for a
+    moment after they recover.
     """
     gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
     unmet = (each for each in gates if each.status is not Ready.TRUE)

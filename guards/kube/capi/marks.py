@@ -19,7 +19,8 @@ def get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
 
 
 def why_not_now(cluster: ManagementCluster, parameters: Parameters, machine: Machine, pool: Pool) -> str | None:
-    """Return what has changed since the poll that forbids remediating this machine, or None.
+    """Read the Cluster, pool and Machine again, and return why the machine may no longer be remediated. None if it
+    still may.
 
     Raises KubeError, including NotFound.
     """

@@ -48,7 +48,10 @@ Watches select objects by the cluster-name label, so they may miss a Cluster or 
 
 @dataclass
 class Observer:
-    """A poller of one Cluster for one run. It is not thread-safe, and raises the exceptions in guards.kube.errors."""
+    """Polls one Cluster's objects for one run and returns them as a Snapshot.
+
+    Not thread-safe. API failures raise the exceptions defined in guards.kube.errors.
+    """
 
     cluster: ManagementCluster
     clock: Clock
@@ -111,10 +114,10 @@ class Observer:
         return self._listings.kinds
 
     def _rows(self) -> Rows:
-        """Read the Cluster API objects of the pools that the run covers: the control plane, the workers or both.
+        """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.
 
-        Also read the other pools once one of their machines is deleting or not Ready. The run that would supervise them
-        may be queued behind this one.
+        Once a machine of any other pool is deleting or not Ready, read all pools. No other run may be watching that
+        machine, because other runs queue behind this one.
         """
         ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
         found = self._rows_of(ours)

@@ -13,10 +13,10 @@ def is_configured(kind: str, parameters: Parameters) -> bool:
 
 
 def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return the snapshot with any limits of its control plane recorded.
+    """Return the snapshot with notes on what a run cannot do with this Cluster's control plane.
 
-    The control plane may be of an unsupported kind, differ from `controlPlaneProvider`, not be covered by the gate, or
-    not support remediation.
+    The notes cover four cases: its kind is unsupported, it does not match `controlPlaneProvider`, the gate does not
+    cover it, or its machines cannot be remediated.
     """
     named = snapshot.cluster.control_plane_ref
     if named is None:

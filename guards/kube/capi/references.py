@@ -1,4 +1,7 @@
-"""Read object references uniformly from every API version. Cluster API compares their group, kind and name."""
+"""Parse object references from any Cluster API version into one form.
+
+Cluster API treats two references as equal if their group, kind and name match.
+"""
 
 from guards.kube.fields import text
 from guards.kube.ports import Object

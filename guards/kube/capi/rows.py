@@ -63,9 +63,9 @@ class PoolRow:
     template: Template = NO_TEMPLATE
     """MachineDeployment and MachineSet: the machine template."""
     move_sources: tuple[str, ...] = ()
-    """The names of the MachineSets that are handing Machines to another MachineSet for an in-place update.
+    """The names of the MachineSets that are moving their Machines to another MachineSet for an in-place update.
 
-    They come from this MachineSet's annotations, and may include this MachineSet itself.
+    The names are read from this MachineSet's annotations, and may include its own name.
     """
     ready: int | None = None
     """MachineSet: its number of Ready machines, as the admission policy reads it."""
@@ -88,7 +88,7 @@ class PoolRow:
 
 
 def cluster_row(item: Object, version: str) -> ClusterFacts:
-    """Parse a Cluster into its facts, which need no other object."""
+    """Parse the fields of a Cluster object that the rollout rules use."""
     remote = condition(item, NEW[version], "RemoteConnectionProbe")
     # v1beta1 may carry it in the older list only.
     initialized = any(

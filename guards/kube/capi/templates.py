@@ -70,9 +70,10 @@ def _typed(value: Any) -> Any:
 
 
 def _patches(value: Any) -> Any:
-    """Normalize JSON patches.
+    """Normalize a list of JSON patches for comparison.
 
-    `op` and `path` are typed, but `value` is raw JSON, in which "", [] and {} are significant.
+    An empty `op` or `path` counts as absent, as in the provider's Go struct. In `value`, which is raw JSON, "", [] and
+    {} are kept.
     """
     return [_patch(entry) for entry in value] if isinstance(value, list) else value
 
@@ -92,7 +93,10 @@ def _written_empty(value: Any, path: str) -> Iterator[str]:
 
 
 def talos_differences(have: Fingerprints, want: Fingerprints) -> list[str]:
-    """Return one entry per differing field, such as `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`."""
+    """Compare two Talos configs by the hashes of their fields, and describe each field that differs.
+
+    Example: `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`.
+    """
     return [
         f"controlPlaneConfig.{name} {_shown(have, name)}, wanted {_shown(want, name)}"
         for name in sorted({*have.values, *want.values})

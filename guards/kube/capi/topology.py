@@ -61,8 +61,8 @@ def topology_name(deployment: Object) -> str:
 def pending_for_control_plane(topology: Topology | None, version: str) -> str:
     """Return a message if the topology controller has yet to upgrade the control plane, otherwise an empty string.
 
-    A control plane at the current intermediate version of a chained upgrade is not reported, because the workers may
-    have to catch up first.
+    An upgrade across several minor versions passes through intermediate ones. The result is also empty if the control
+    plane is at the current intermediate version, because the workers may have to catch up first.
     """
     if topology is None or version in (topology.version, topology.step):
         return ""

@@ -72,10 +72,10 @@ def old_kubelet(item: Object) -> str:
 
 
 def sources(machine_set: Object) -> tuple[str, ...]:
-    """Return the MachineSets that give up Machines for an in-place update, according to this set's annotations.
+    """Return the names of the MachineSets from which Machines are being moved for an in-place update.
 
-    Both the move-to and the receive-from annotation are read. The gate rejects the write that annotates and scales down
-    the old set, but not the one that annotates the receiving set.
+    They come from this set's move-to and receive-from annotations. Both are read because the gate rejects the write
+    that annotates and scales down the old set, but admits the one that annotates the receiving set.
     """
     own = (machine_set["metadata"]["name"],) if annotation(machine_set, _MOVES_TO) else ()
     return (*own, *_listed(machine_set, _RECEIVES_FROM))

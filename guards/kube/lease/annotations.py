@@ -36,7 +36,10 @@ WHY_KEPT = 10
 Older ones are stored without it.
 """
 TOLD_KEPT = 100
-"""The number of notification IDs kept when the state is too large. An older notification may then be sent again."""
+"""How many IDs of sent notifications are kept when the run state must be shrunk to fit into the Lease.
+
+A notification whose ID was dropped may be sent again.
+"""
 
 
 @cache

@@ -36,7 +36,8 @@ class Unreadable(Exception):
 class Holder:
     """The Workflow that holds the Lease.
 
-    The Workflow's namespace tells installations of this tool apart, because each has its WorkflowTemplate there.
+    Its namespace identifies the installation of this tool, because each installation keeps its WorkflowTemplate in its
+    own namespace.
     """
 
     namespace: str
@@ -84,7 +85,9 @@ class LeaseLock:
 
     @property
     def renewed_at(self) -> datetime | None:
-        """Return the Lease's last renewal time from before this process took it over, or None."""
+        """Return the Lease's `renewTime` as this pod found it, if this run already held the Lease, as after a pod
+        restart. Otherwise None.
+        """
         return self._renewed_at
 
     def acquire(self, *, first_pod: bool) -> str | None:

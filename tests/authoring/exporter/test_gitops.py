@@ -76,7 +76,7 @@ def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitop
 
 
 @pytest.mark.thorough
-def test_overlay_is_complete_and_builds_after_making_the_manual_edits_that_export_suggests(
+def test_overlay_builds_and_needs_no_more_changes_once_the_user_makes_the_edits_that_export_lists(
     site: Site, gitops: Path, kustomize: str
 ) -> None:
     for todo in export(site, gitops).todos:
@@ -219,7 +219,7 @@ def test_export_fails_if_image_tags_of_kustomization_and_config_differ_unless_as
 
 
 @pytest.mark.thorough
-def test_export_warns_if_a_kustomization_sets_both_new_tag_and_digest_and_can_rewrite_that_entry(
+def test_export_warns_if_an_image_pin_has_both_new_tag_and_digest_and_the_image_flag_rewrites_the_pin(
     site: Site, gitops: Path
 ) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
@@ -256,7 +256,7 @@ def test_export_reports_but_keeps_folder_of_cluster_that_config_no_longer_refers
 
 
 @pytest.mark.thorough
-def test_adding_secrets_to_config_makes_export_ask_user_to_list_generator_in_kustomization(
+def test_export_asks_the_user_to_add_the_secret_generator_to_the_kustomization_once_secrets_are_set(
     site: Site, rich_site: Site, tmp_path: Path
 ) -> None:
     export(site, tmp_path)

@@ -62,7 +62,7 @@ def test_unchanged_config_exports_same_objects_as_earlier_release(case: str, emp
 
 @pytest.mark.parametrize("flags", [(), ("--check",), ("--only", "lab-cp"), ("--only", "lab-workers")])
 @pytest.mark.parametrize(("case", "named"), [("values", "machine.nodeLabels.rack"), ("bom", "keepBom")])
-def test_export_fails_if_this_release_would_parse_an_existing_pools_talos_patch_differently(
+def test_export_fails_if_this_release_parses_a_talos_patch_differently_than_the_earlier_export_did(
     case: str, named: str, flags: tuple[str, ...], tmp_path: Path
 ) -> None:
     restored(tmp_path, case)
@@ -124,7 +124,9 @@ def test_keep_bom_option_keeps_objects_unchanged_with_or_without_bom_in_file(res
     assert objects(tmp_path) == before
 
 
-def test_export_changes_if_a_patch_file_loses_its_byte_order_mark_but_not_if_it_gains_one(tmp_path: Path) -> None:
+def test_exported_objects_change_if_a_patch_file_loses_its_byte_order_mark_but_not_if_it_gains_one(
+    tmp_path: Path,
+) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "time.yaml", "\ufeff", "")
     assert run(tmp_path)[0] == 0

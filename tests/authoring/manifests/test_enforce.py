@@ -43,7 +43,7 @@ def run_parameters(site: Site, cluster: str) -> Any:
     ("of_site", "of_cluster", "enforced"),
     [(False, None, False), (False, True, True), (True, None, True), (True, False, False)],
 )
-def test_gate_manifests_run_parameters_and_rbac_agree_on_enforce_mode(
+def test_enforce_setting_turns_on_the_gate_manifests_the_run_parameter_and_the_rbac_rules_together(
     site: Site, of_site: bool, of_cluster: bool, enforced: bool
 ) -> None:
     site = with_clusters(site, {"enforce": of_cluster}, enforce=of_site)
@@ -140,7 +140,7 @@ def test_workflow_template_description_explains_watch_or_enforce_mode_only_if_a_
 @pytest.mark.parametrize(
     ("before", "after", "errors"), [(True, True, 0), (False, False, 2), (True, False, 2), (False, True, 2)]
 )
-def test_verify_allows_one_commit_to_change_several_worker_pools_only_if_the_gate_is_and_stays_enabled(
+def test_verify_lets_one_commit_change_several_worker_pools_only_in_enforce_mode_before_and_after_it(
     site: Site, before: bool, after: bool, errors: int, tmp_path: Path
 ) -> None:
     """Gates of another cluster, or of a cluster with the same name in another namespace, do not count."""

@@ -48,7 +48,9 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any] | None, bool]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_sensor_filter_passes_only_new_generation_of_labelled_undeleted_control_plane(case: str, script: str) -> None:
+def test_sensor_filter_accepts_only_spec_changes_of_a_labelled_control_plane_that_is_not_being_deleted(
+    case: str, script: str
+) -> None:
     body, old, expected = CASES[case]
 
     assert passes(script, body, old) is expected

@@ -106,7 +106,9 @@ CONTROL_PLANE = {
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-def test_talos_control_plane_health_matches_each_recorded_rollout_moment(moment: str, ours: dict[str, str]) -> None:
+def test_talos_control_plane_has_the_expected_argo_cd_health_at_each_stage_of_a_recorded_rollout(
+    moment: str, ours: dict[str, str]
+) -> None:
     status, message = health(ours["TalosControlPlane"], at(moment, CONTROL_PLANES))
     expected, beginning = CONTROL_PLANE[moment]
     assert (status, message.startswith(beginning)) == (expected, True), message
@@ -145,7 +147,7 @@ def test_stale_unknown_failed_or_paused_control_plane_is_not_healthy(
         ("TalosControlPlane", "workers-gone", CONTROL_PLANES, None),
     ],
 )
-def test_argo_cd_health_message_reports_held_by_gate_only_for_pending_rollout_in_enforce_mode(
+def test_health_message_mentions_the_gate_only_if_an_enforced_pool_has_a_pending_rollout(
     kind: str, moment: str, path: str, scope: str | None, ours: dict[str, str]
 ) -> None:
     pool = at(moment, path)

@@ -18,7 +18,7 @@ def test_metrics_are_emitted_only_by_the_report_step_which_is_never_retried(temp
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
-def test_report_step_has_an_output_for_each_metric_value_that_defaults_to_zero(template: Any) -> None:
+def test_report_step_has_an_output_for_each_metric_and_each_output_defaults_to_zero(template: Any) -> None:
     outputs = {row["name"]: row["valueFrom"]["default"] for row in part(template, "report")["outputs"]["parameters"]}
     assert tuple(figures(LeaseState(), "")) == FIGURES
     assert [outputs[name] for name in FIGURES] == ["0", "0", "0"], "Argo refuses a metric that is not a number"

@@ -66,7 +66,9 @@ def test_example_config_grants_exactly_the_permissions_that_each_component_decla
     }
 
 
-def test_remediation_and_second_namespace_add_only_required_permissions(rich_files: Any) -> None:
+def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_required_permissions(
+    rich_files: Any,
+) -> None:
     assert granted(rich_files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-remediator", "argo"): table(*RUN_RULES),

@@ -27,7 +27,7 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_fleet_semaphore_is_held_only_during_the_second_preflight_and_the_rollout_step_after_it(
+def test_fleet_semaphore_is_held_while_a_scope_is_rechecked_and_rolled_out_but_not_while_the_run_waits(
     scope: str, more: dict[str, Any]
 ) -> None:
     """The variant with health checks also gets a wait step, because such a run can be suspended to release the
@@ -53,7 +53,7 @@ def test_no_semaphore_is_exported_without_max_concurrent_clusters() -> None:
 
 
 @pytest.mark.parametrize("keys", [{"enforce": False, "maxConcurrentClusters": 2}, {"maxConcurrentClusters": 0}])
-def test_zero_or_watch_mode_concurrency_limit_is_rejected_with_line_number(
+def test_max_concurrent_clusters_is_rejected_if_it_is_zero_or_enforce_mode_is_off(
     tmp_path: Path, keys: dict[str, Any]
 ) -> None:
     path = tmp_path / "rollout.yaml"

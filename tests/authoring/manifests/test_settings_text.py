@@ -103,7 +103,7 @@ def test_changing_the_soak_time_changes_one_line_of_the_exported_manifests(clust
 
 
 @pytest.mark.parametrize("separate", [False, True])
-def test_settings_text_is_written_once_and_aliased_in_every_step(separate: bool) -> None:
+def test_exported_template_holds_the_cluster_settings_once_and_other_steps_use_a_yaml_alias(separate: bool) -> None:
     site = Site.model_validate(fleet(40, spread=False)) if separate else site_with(POOLS)
     text = rendered(site)[FILE]
     assert settings.are_separate(site) is separate
@@ -111,7 +111,7 @@ def test_settings_text_is_written_once_and_aliased_in_every_step(separate: bool)
     assert (text.count(": &settings |\n"), text.count(": *settings\n")) == (1, len(inputs(plain.load(text))) - 1)
 
 
-def test_config_without_settings_exports_no_yaml_anchor(watch_site: Site) -> None:
+def test_exported_template_has_no_yaml_anchor_for_run_settings_if_the_config_sets_none(watch_site: Site) -> None:
     assert "&settings" not in rendered(watch_site)[FILE]
 
 
@@ -164,7 +164,7 @@ def test_arbitrary_strings_round_trip_through_settings_yaml(seed: int) -> None:
 
 
 @pytest.mark.thorough
-def test_kustomize_build_expands_the_yaml_alias_for_the_settings_in_every_step(
+def test_settings_shared_between_steps_by_a_yaml_alias_survive_kustomize_build(
     tmp_path: Path, tool: Callable[[str], str]
 ) -> None:
     site = site_with(POOLS, {}, query='up{a="{{b}}"}\n  or ${c}')

@@ -83,7 +83,7 @@ def test_every_step_gets_the_same_inputs(built: Template) -> None:
     assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)
 
 
-def test_watch_mode_workflow_calls_one_template_per_step_without_arguments(watch_site: Site) -> None:
+def test_in_watch_mode_each_step_calls_the_template_of_the_same_name_and_passes_no_arguments(watch_site: Site) -> None:
     built = build(watch_site)
     assert sorted(names(built["spec"]["templates"])) == sorted([*STEPS, "not-terminated", "report", "rollout"])
     assert all(step["template"] == step["name"] and "arguments" not in step for step in steps(built))

@@ -43,7 +43,7 @@ def test_control_plane_and_workers_steps_are_skipped_unless_preflight_decides_to
         ("workers", "Skipped", False, True),
     ],
 )
-def test_scope_and_control_plane_result_determine_which_steps_run(
+def test_steps_run_according_to_the_scope_and_workers_are_skipped_if_the_control_plane_step_fails(
     template: Template, scope: str, status: str, control_plane_runs: bool, workers_run: bool
 ) -> None:
     assert runs(template, "control-plane", "roll", scope, status) is control_plane_runs

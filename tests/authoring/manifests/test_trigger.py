@@ -196,7 +196,7 @@ def test_triggered_workflow_sets_only_fields_allowed_by_strict_template_referenc
     assert workflow["spec"]["workflowTemplateRef"] == {"name": WORKFLOW_TEMPLATE}
 
 
-def test_only_talos_control_planes_are_watched(event_source: dict[str, Any], sensor: Sensor) -> None:
+def test_event_source_watches_only_talos_control_planes(event_source: dict[str, Any], sensor: Sensor) -> None:
     watched = event_source["resource"]
 
     assert watched == {

@@ -71,7 +71,9 @@ def test_pool_setting_overrides_cluster_and_cluster_overrides_top_level(tmp_path
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})
 
 
-def test_run_deadline_is_enforced_by_steps_instead_of_by_argo_only_when_soak_is_configured(tmp_path: Path) -> None:
+def test_configuring_a_soak_moves_the_run_deadline_from_argo_active_deadline_seconds_to_the_steps(
+    tmp_path: Path,
+) -> None:
     plain = build(written(tmp_path, site="enforce: true"))
     assert (plain["spec"]["activeDeadlineSeconds"], received(plain).deadline) == (48 * 3600, timedelta(0))
     assert not can_suspend({"status": {"storedWorkflowTemplateSpec": plain["spec"]}})

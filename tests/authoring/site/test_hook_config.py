@@ -101,7 +101,9 @@ def test_every_orchestrator_service_account_is_in_the_reserved_list(rich_site: S
     assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
 
 
-def test_hook_service_accounts_may_only_report_results_and_only_the_default_one_is_created(tmp_path: Path) -> None:
+def test_hook_service_accounts_get_only_workflowtaskresults_access_and_only_the_default_is_created(
+    tmp_path: Path,
+) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [NOTIFY | {"serviceAccountName": "rook"}]}))
     created = {each["metadata"]["name"] for each in rbac.build(site) if each["kind"] == "ServiceAccount"}
     assert created - RESERVED_ACCOUNTS == {"capi-rollout-hook"}
@@ -183,7 +185,9 @@ def test_pool_version_and_replicas_are_required_if_export_generates_the_clusters
         assert error in str(caught.value)
 
 
-def test_hook_that_needs_before_machine_result_is_rejected_if_unlisted_pools_lack_such_a_hook(tmp_path: Path) -> None:
+def test_after_hook_that_needs_a_before_hooks_result_is_rejected_unless_every_pool_has_a_before_hook(
+    tmp_path: Path,
+) -> None:
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
     after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
     with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):

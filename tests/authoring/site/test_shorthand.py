@@ -102,7 +102,7 @@ def test_invalid_talos_patch_is_a_config_file_error(case: str, tmp_path: Path) -
     assert expected in told
 
 
-def test_error_in_defaults_is_reported_once_for_all_pools(tmp_path: Path) -> None:
+def test_error_in_the_pool_defaults_is_reported_once_not_once_per_pool(tmp_path: Path) -> None:
     path = written(tmp_path, FORMS["text"])
     path.write_text(path.read_text().replace("talosVersion: v1.13", "talosVersion: 1.13").replace("time:", "tim:"))
 

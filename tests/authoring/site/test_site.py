@@ -156,7 +156,7 @@ GRANTS_TOO_MUCH = {
 
 
 @pytest.mark.parametrize("case", GRANTS_TOO_MUCH)
-def test_infrastructure_setting_rejects_api_group_or_kind_that_is_not_an_infrastructure_providers(
+def test_infrastructure_setting_rejects_an_api_group_or_kind_from_outside_infrastructure_providers(
     case: str, refused: Callable[[Callable[[Any], Any]], str]
 ) -> None:
     group, kind = GRANTS_TOO_MUCH[case]

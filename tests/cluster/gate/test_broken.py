@@ -60,7 +60,7 @@ def test_control_plane_recovers_from_a_broken_machine_that_joined_etcd(new_lab: 
 
 @pytest.mark.deep
 @RECOVERIES
-def test_control_plane_recovers_by_manual_delete_of_a_broken_machine_outside_etcd(
+def test_control_plane_recovers_once_an_operator_deletes_a_broken_machine_that_never_joined_etcd(
     new_lab: NewLab, revision: int
 ) -> None:
     lab = new_lab({CP: 3})

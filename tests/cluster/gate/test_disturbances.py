@@ -95,7 +95,9 @@ def test_burst_of_twenty_commits_ends_the_run_and_a_new_run_completes_the_rollou
     assert (lab.available(CP, 21), lab.available(WEB, 21)) == (3, 2)
 
 
-def test_control_plane_commit_ends_a_workers_run_so_the_queued_run_can_proceed(new_lab: NewLab) -> None:
+def test_workers_only_run_fails_when_the_control_plane_changes_so_that_the_queued_run_can_start(
+    new_lab: NewLab,
+) -> None:
     """The workers run must release the mutex to the run that is queued behind it."""
     lab = new_lab({CP: 3, WEB: 2})
     lab.plan_births(WEB, [{"node": "not-ready"}])

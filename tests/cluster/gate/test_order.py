@@ -34,7 +34,7 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
 
 
 @pytest.mark.deep
-def test_commit_is_held_until_a_run_replaces_the_pools_in_order(new_lab: NewLab) -> None:
+def test_commit_replaces_no_machine_until_a_run_starts_and_rolls_out_the_pools_in_order(new_lab: NewLab) -> None:
     def roll() -> Lab:
         lab = new_lab({CP: 3, WEB: 1, DB: 1})
         lab.commit(1, DB, WEB, CP)
@@ -49,7 +49,7 @@ def test_commit_is_held_until_a_run_replaces_the_pools_in_order(new_lab: NewLab)
 
 @pytest.mark.deep
 @pytest.mark.parametrize("trial", range(10))
-def test_budget_and_pool_order_hold_in_repeated_trials_with_slow_nodes(new_lab: NewLab, trial: int) -> None:
+def test_repeated_rollouts_with_slow_nodes_respect_the_budget_and_the_pool_order(new_lab: NewLab, trial: int) -> None:
     lab = with_late_nodes(new_lab)
     lab.commit(1, DB, WEB, CP)
     lab.finish(lab.submit("all", "--budget-scope", "cluster" if trial % 2 else "scope"))
@@ -60,7 +60,9 @@ def test_budget_and_pool_order_hold_in_repeated_trials_with_slow_nodes(new_lab: 
 
 
 @pytest.mark.deep
-def test_without_the_policy_binding_the_run_is_refused_and_machines_are_removed_unchecked(new_lab: NewLab) -> None:
+def test_without_the_admission_policy_binding_a_run_is_refused_and_machines_are_removed_without_permits(
+    new_lab: NewLab,
+) -> None:
     lab = with_late_nodes(new_lab)
     with binding_removed(lab):
         lab.commit(1, DB, WEB, CP)

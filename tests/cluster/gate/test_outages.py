@@ -15,7 +15,7 @@ def process(name: str) -> processes.Record:
     return next(record for record in processes.records() if record.name == name)
 
 
-def test_workers_stay_held_while_the_argo_controller_is_stopped(new_lab: NewLab) -> None:
+def test_no_worker_is_removed_while_the_argo_controller_is_stopped(new_lab: NewLab) -> None:
     """The running pod finishes the control plane; the workers stay held until Argo starts the workers step."""
     lab = new_lab({CP: 3, WEB: 1})
     lab.commit(1, CP, WEB)

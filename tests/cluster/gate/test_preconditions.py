@@ -60,7 +60,7 @@ def test_skipped_minor_version_and_missing_templates_cause_no_machine_removal(ne
 
 
 @pytest.mark.deep
-def test_a_misspelt_worker_template_rolls_out_after_its_correction(new_lab: NewLab) -> None:
+def test_misspelt_template_name_blocks_the_worker_rollout_until_it_is_corrected(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=SETTINGS)
     copy_template(lab, template_name(lab), "second")
     use_for_workers(lab, "secnod")

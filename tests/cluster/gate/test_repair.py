@@ -48,7 +48,7 @@ def test_gate_allows_scaling_and_replacing_unhealthy_machines_while_no_workflow_
     assert lab.seen.grants == []
 
 
-def test_unavailable_worker_is_removed_first_although_its_pool_is_later_in_the_order(new_lab: NewLab) -> None:
+def test_unavailable_worker_is_removed_first_even_if_its_pool_is_not_the_first_to_roll_out(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1, DB: 2})
     broken = max(lab.machines(DB))
     lab.set_node(broken, "broken")

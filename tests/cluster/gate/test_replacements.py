@@ -54,7 +54,7 @@ def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new
 
 
 @pytest.mark.deep
-def test_a_control_plane_commit_waits_for_a_draining_worker(new_lab: NewLab) -> None:
+def test_control_plane_rollout_does_not_start_while_a_worker_is_draining(new_lab: NewLab) -> None:
     """The commit keeps the Kubernetes version, so Cluster API creates the replacement worker without waiting for the
     control plane.
     """
@@ -108,7 +108,9 @@ def test_control_plane_upgrade_waits_for_a_draining_worker_to_be_deleted_and_the
 
 
 @pytest.mark.deep
-def test_a_revert_removes_the_bad_machine_while_the_check_fails(new_lab: NewLab) -> None:
+def test_after_a_git_revert_a_new_machine_that_was_never_ready_is_removed_despite_a_failing_check(
+    new_lab: NewLab,
+) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=CHECKED)
     set_storage(lab, "ok")
     lab.plan_births(WEB, [{"node": "broken"}])

@@ -32,7 +32,7 @@ def published(lab: Lab) -> str:
     return objects + lab.log() + "".join(lab.kubectl("logs", "--all-containers", p["metadata"]["name"]) for p in ended)
 
 
-def test_a_typo_removes_no_machine_and_the_correction_rolls_out(
+def test_typo_in_a_talos_patch_removes_no_machine_and_the_corrected_patch_rolls_out(
     new_lab: NewLab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pods.import_images([images.talosctl_archive()])

@@ -32,7 +32,7 @@ def finish(lab: Lab, run: Run) -> None:
     assert "currentSets" not in lab.seen.status
 
 
-def test_new_commit_during_controller_back_off_cannot_use_the_earlier_permit(new_lab: NewLab) -> None:
+def test_controller_cannot_use_a_permit_that_was_granted_before_a_new_commit(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     run = with_unused_permit(lab)
     lab.commit(2, WEB)
@@ -42,7 +42,7 @@ def test_new_commit_during_controller_back_off_cannot_use_the_earlier_permit(new
     finish(lab, lab.submit("workers"))
 
 
-def test_unused_permit_of_a_deleted_run_does_not_let_a_new_commit_roll_out(new_lab: NewLab) -> None:
+def test_permit_left_unused_by_a_deleted_run_allows_no_removal_after_a_new_commit(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     run = with_unused_permit(lab)
     kill_step(lab.management, run.pod("workers"), lab.namespace)

@@ -31,9 +31,7 @@ def waits(lab: Lab, run: Run, rule: str, times: int = 1) -> None:
 
 
 @pytest.mark.parametrize("rule", [pytest.param("window", marks=pytest.mark.deep), "approval"])
-def test_run_awaiting_a_window_or_approval_replaces_a_dead_worker_and_ends_on_a_new_worker_commit(
-    new_lab: NewLab, rule: str
-) -> None:
+def test_run_that_waits_for_a_window_or_approval_still_replaces_a_dead_worker(new_lab: NewLab, rule: str) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=waiting_for(rule))
     lab.commit(1, WEB)
     run = lab.submit("workers")

@@ -21,7 +21,7 @@ def windows() -> list[str]:
     return [f"{first + timedelta(seconds=number * PERIOD):%H:%M} {OPEN}s" for number in range(8)]
 
 
-def test_a_rollout_stops_with_its_window_and_continues_in_the_next(new_lab: NewLab) -> None:
+def test_rollout_stops_when_the_maintenance_window_closes_and_continues_in_the_next_window(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings={"windows": windows(), "soak": f"{OPEN}s"})
     to_unix = time.time() - time.monotonic()
     lab.commit(1, WEB)

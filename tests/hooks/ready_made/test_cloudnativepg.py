@@ -105,7 +105,7 @@ def test_refuses_to_destroy_a_running_instance(workload: Workload, prepared: str
 
 
 @pytest.mark.parametrize("field", ["currentPrimary", "targetPrimary"])
-def test_refuses_to_destroy_the_primary(workload: Workload, prepared: str, field: str) -> None:
+def test_hook_refuses_to_destroy_the_primary_postgres_instance(workload: Workload, prepared: str, field: str) -> None:
     workload.objects[CLUSTERS][0]["status"][field] = "pg-2"
     workload.refuses(destroy, "no Ready primary besides pg-2", prepared=prepared)
 

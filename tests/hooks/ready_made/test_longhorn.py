@@ -98,7 +98,7 @@ def test_disk_with_scheduling_disabled_stays_disabled_after_the_hook_replaces_it
 
 
 @pytest.mark.parametrize("reason", ["", "NodeNotReady", "NoDiskInfo"])
-def test_refuses_to_replace_a_disk_unless_longhorn_reports_a_changed_filesystem(
+def test_hook_refuses_to_replace_a_disk_unless_longhorn_reports_a_changed_filesystem(
     workload: Workload, prepared: str, reason: str
 ) -> None:
     workload.objects[NODES][0] = node("w1", reason=reason)

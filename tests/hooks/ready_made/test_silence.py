@@ -48,7 +48,7 @@ def silences(url: str) -> list[dict[str, Any]]:
         return json.load(response)
 
 
-def test_silences_one_node_until_the_machine_is_replaced(url: str) -> None:
+def test_hook_silences_the_alerts_of_one_node_until_its_machine_is_replaced(url: str) -> None:
     call(create, url=url, node="w1.lab")
     assert silenced(url) == {"ours", "other cluster"}
     call(expire, url=url, machine="another")

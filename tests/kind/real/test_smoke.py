@@ -56,7 +56,7 @@ def test_readme_rollout_replaces_all_workers_in_enforce_mode() -> None:
     assert kubectl("get", "rolloutpermit/capi-rollout-homelab", "-o", "jsonpath={.status.run}").startswith("argo/")
 
 
-def test_running_cluster_up_a_second_time_downloads_nothing_and_applies_new_flags() -> None:
+def test_repeating_the_cluster_up_command_downloads_nothing_and_applies_new_flags() -> None:
     typed("ARGO_MANIFEST=/nowhere CLUSTERCTL_CONFIG=/nowhere scripts/cluster up --provider kind --node-ready 7s")
     assert '"7s"' in kubectl("-n", "talos-lab", "get", "deployment/talos-lab", "-o", "json")
     assert re.search(r"argo/argo-server +1/1", typed("scripts/cluster status"))

@@ -18,7 +18,7 @@ def test_403_is_not_tried_again(client: Client, server: Faulty) -> None:
     assert len(server.seen) == 1
 
 
-def test_401_asks_for_fresh_credentials_once(client: Client, server: Faulty) -> None:
+def test_client_retries_once_with_fresh_credentials_after_http_401(client: Client, server: Faulty) -> None:
     server.script = [failure(401, "Unauthorized"), reply(200, page("a"))]
     assert names(client) == ["a"]
     server.script = [failure(401, "Unauthorized")]

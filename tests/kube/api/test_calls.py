@@ -144,7 +144,7 @@ def test_oversized_response_is_not_retried(calls: Calls, server: Faulty) -> None
 
 
 @pytest.mark.parametrize("status", [199, 300])
-def test_only_a_2xx_means_that_a_write_was_done(calls: Calls, server: Faulty, status: int) -> None:
+def test_write_counts_as_done_only_if_the_http_status_is_2xx(calls: Calls, server: Faulty, status: int) -> None:
     server.script = [reply(299, {}), reply(status, b"")]
     assert create(calls)[0] == 299
     with pytest.raises(Unreachable, match=r"^create it: whether it was done is unknown: "):
@@ -197,7 +197,7 @@ def told_to_wait(calls: Calls, server: Faulty, *wishes: int, status: int = 429) 
 
 
 @pytest.mark.parametrize(("later", "slept"), [(0, [20]), (19.5, [0.5]), (20, []), (21, [])])
-def test_longest_retry_after_delays_later_calls_until_it_expires(
+def test_later_calls_wait_for_the_longest_delay_that_a_retry_after_header_requested(
     calls: Calls, server: Faulty, fake_time: FakeTime, later: float, slept: list[float]
 ) -> None:
     told_to_wait(calls, server, 20, 5)

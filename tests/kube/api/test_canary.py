@@ -127,7 +127,7 @@ def test_leak_detector_does_not_report_a_token_sent_in_the_authorization_header(
 
 
 @pytest.mark.thorough
-def test_secret_printed_to_stdout_fails_the_test(pytester: pytest.Pytester) -> None:
+def test_leak_detector_fails_a_test_that_prints_a_secret_to_stdout(pytester: pytest.Pytester) -> None:
     """In a test folder that is checked for leaks, even a plain `print` that bypasses the product's code is detected."""
     pytester.makeconftest("from tests.conftest import *  # noqa: F403")
     folder = pytester.mkpydir("api")

@@ -70,7 +70,7 @@ def test_unexpected_document_error_describes_what_was_received(body: Any, said: 
     assert str(caught.value) == f"get a: {said}"
 
 
-def test_delete_accepts_only_success_status_or_object_with_same_uid() -> None:
+def test_delete_succeeds_only_if_the_response_is_a_success_status_or_the_object_with_the_expected_uid() -> None:
     for body in (STATUS | {"status": "Success"}, MACHINE):
         answers.deleted(answer(200, body), "delete a", V2, "Machine", "1")
     with pytest.raises(Unreachable, match=r"^delete a: the answer is a Machine of UID 1, expected 2$"):

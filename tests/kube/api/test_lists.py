@@ -125,7 +125,9 @@ def test_etcd_restore_is_suspected_if_lists_return_an_older_resource_version_for
         names(client)
 
 
-def test_stale_list_timer_resets_when_server_catches_up(client: Client, server: Faulty, fake_time: FakeTime) -> None:
+def test_api_server_that_lags_repeatedly_but_briefly_is_not_mistaken_for_an_etcd_restore(
+    client: Client, server: Faulty, fake_time: FakeTime
+) -> None:
     """With two API servers behind one address, the slower one lags repeatedly but never for long."""
     new, old = reply(200, page("a", version="100")), reply(200, page("a", version="99"))
     server.script = [new, old, new, old, new]
@@ -161,7 +163,7 @@ def one(version: str, uid: str = "u-1") -> bytes:
     [(one("20"), False), (one("21"), False), (one("19"), True), (one("19", "u-2"), False), (one("x"), False)],
     ids=["same", "newer", "older", "another object", "no number"],
 )
-def test_client_notices_when_an_object_comes_back_with_an_older_resource_version(
+def test_client_detects_that_an_objects_resource_version_is_lower_than_in_an_earlier_response(
     client: Client, server: Faulty, then: bytes, back: bool
 ) -> None:
     """An object with the same name but another UID was recreated, so it does not count as older."""

@@ -93,7 +93,7 @@ def test_resource_version_tracker_starts_empty_and_accepts_resource_version_zero
     assert (versions.went_back, versions.newest("machines")) == ("", 0)
 
 
-def test_list_with_an_older_resource_version_is_rejected_and_the_first_such_error_is_kept(
+def test_list_older_than_one_already_seen_is_rejected_and_the_first_rejection_is_remembered(
     versions: Versions,
 ) -> None:
     versions.accept("machines", 20, "list")
@@ -122,7 +122,7 @@ def test_persistently_stale_lists_are_reported_as_etcd_restore(versions: Version
         older()
 
 
-def test_decreasing_resource_version_is_detected_separately_for_each_object_uid(versions: Versions) -> None:
+def test_resource_version_going_backwards_is_detected_per_object_and_not_across_objects(versions: Versions) -> None:
     versions.saw("u-1", "20", "get a")
     versions.saw("u-1", "20", "get a")
     versions.saw("u-2", "5", "get b")
@@ -133,7 +133,7 @@ def test_decreasing_resource_version_is_detected_separately_for_each_object_uid(
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
-def test_resource_version_decrease_is_ignored_if_the_uid_or_version_is_invalid(
+def test_resource_version_going_backwards_is_not_reported_if_the_uid_or_the_version_is_malformed(
     versions: Versions, uid: object, version: str | None
 ) -> None:
     for number in (2, 1):

@@ -52,7 +52,9 @@ def test_retry_after_is_honoured(
 
 
 @pytest.mark.parametrize("header", ["3600", "99999999999999999999", "Wed, 25 Nov 2026 12:00:00 GMT"])
-def test_retry_after_beyond_deadline_fails(client: Client, server: Faulty, fake_time: FakeTime, header: str) -> None:
+def test_read_fails_at_once_if_the_retry_after_header_exceeds_the_deadline(
+    client: Client, server: Faulty, fake_time: FakeTime, header: str
+) -> None:
     server.script = [failure(429, "busy", Retry_After=header, Date="Tue, 24 Nov 2026 12:00:00 GMT")]
     with pytest.raises(Unreachable, match="busy"):
         names(client)

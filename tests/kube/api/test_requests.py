@@ -68,7 +68,7 @@ def test_discovery_skips_version_that_returns_404(client: Client, server: Faulty
     assert client.discovered(group, "Box") == Kind("Box", group, "boxen", ("v1",))
 
 
-def test_rate_limiter_delay_is_deducted_from_time_spent_waiting_for_watch_events(
+def test_rate_limit_delay_counts_towards_the_timeout_when_waiting_for_watch_events(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:
     """After each read, the rate limiter delays the next one by half a second."""

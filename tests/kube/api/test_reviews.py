@@ -35,7 +35,9 @@ def test_access_review_request_names_the_resource_and_the_service_account_with_i
     assert json.loads(request.body) == {"apiVersion": V1, "kind": kind, "spec": who | {"resourceAttributes": asked}}
 
 
-def test_review_is_retried_like_a_read_and_denial_returns_false(calls: Calls, server: Faulty) -> None:
+def test_access_review_is_retried_after_a_server_error_and_returns_false_if_access_is_denied(
+    calls: Calls, server: Faulty
+) -> None:
     no = {"apiVersion": V1, "kind": "SelfSubjectAccessReview", "status": {"allowed": False}}
     server.script = [failure(500, "later"), reply(201, no)]
     assert Reviews(calls).allowed(*MACHINES.values()) is False

@@ -99,7 +99,7 @@ def test_watch_resumes_from_same_resource_version_after_http_500() -> None:
     assert life.begun == [1, 1]
 
 
-def test_reconnected_watch_signals_possible_change_only_if_previous_watch_failed() -> None:
+def test_watcher_reports_a_change_on_reconnecting_only_if_the_previous_watch_failed() -> None:
     assert Life(BROKEN, BROKEN, OK, OK).changed == [MACHINE]
     assert Life(OK, OK).changed == []
 

@@ -174,7 +174,9 @@ def test_401_renews_the_credential_for_the_next_call(
 
 
 @every_write
-def test_a_closed_client_sends_nothing(client: Client, server: Faulty, write: Write) -> None:
+def test_write_on_a_closed_client_raises_unreachable_without_sending_a_request(
+    client: Client, server: Faulty, write: Write
+) -> None:
     server.script = [reply(200, write.done)]
     write.send(client)
     client.close()

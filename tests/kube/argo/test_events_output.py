@@ -124,7 +124,7 @@ def test_exit_hook_reads_suggested_commands_from_end_event_of_failed_step(tmp_pa
     assert judge(workflow, parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1")) == FAILED
 
 
-def test_exit_code_in_argo_node_message_overrides_exit_code_in_end_event() -> None:
+def test_step_exit_code_is_taken_from_argos_message_if_the_steps_own_end_event_disagrees() -> None:
     pod = node("workers", "Failed", events=written([Ended(NOON, 0, "done")]))
     assert of_message("main: Error (exit code 75): interrupted", pod) == Result(Exit.INTERRUPTED, "interrupted")
 

@@ -114,7 +114,7 @@ def test_no_result_for_workflow_without_steps() -> None:
     assert end() is None
 
 
-def test_no_result_when_rollout_is_needed_but_all_later_steps_are_skipped() -> None:
+def test_exit_handler_finds_no_result_if_a_rollout_is_needed_but_all_rollout_steps_were_skipped() -> None:
     assert end(GO, skipped("control-plane"), skipped("workers")) is None
 
 

@@ -36,7 +36,7 @@ def result(workflow: dict[str, Any], **spec: str) -> Any:
     return judge(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
 
 
-def test_run_is_no_longer_reported_as_queued_once_it_leaves_the_queue_and_repeats_preflight() -> None:
+def test_run_is_not_reported_as_queued_once_its_preflight_step_runs_after_the_queue() -> None:
     assert waiting_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
     assert [each.until - each.since for each in stays(working)] == [timedelta(minutes=20)]
@@ -61,7 +61,7 @@ def test_run_that_never_left_queue_does_not_succeed() -> None:
     assert result(queued(phase="Error")).exit is Exit.CONTRACT
 
 
-def test_run_stopped_in_the_queue_counts_as_interrupted_although_its_exit_handler_gave_no_result() -> None:
+def test_run_that_is_stopped_while_queued_is_reported_as_interrupted() -> None:
     stopped = queued(phase="Failed") | {"spec": {"shutdown": "Stop"}}
     stopped["status"]["phase"] = "Failed"
     assert result_of(stopped).exit is Exit.INTERRUPTED

@@ -111,7 +111,7 @@ def test_machine_counts_as_up_to_date_if_the_cloned_from_groupkind_annotation_is
     assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
 
 
-def test_control_plane_state_is_unknown_if_its_patch_list_is_empty_but_its_machines_have_none() -> None:
+def test_rollout_state_is_unknown_if_the_control_plane_has_an_empty_patch_list_that_its_machines_omit() -> None:
     """Check that an empty patch list is flagged: the Talos provider would replace machines forever, although this
     project's comparison finds none outdated.
     """
@@ -127,7 +127,7 @@ def test_control_plane_state_is_unknown_if_its_patch_list_is_empty_but_its_machi
     assert "controlPlaneConfig.strategicPatches" in unknown
 
 
-def test_unreadable_infrastructure_machines_make_control_plane_state_unknown_but_not_workers() -> None:
+def test_unreadable_infrastructure_machines_make_only_the_control_planes_up_to_date_status_unknown() -> None:
     found = assemble(replace(rows(cp_machine(), machine()), unknown=("devmachines cannot be read",)), NOW)
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 

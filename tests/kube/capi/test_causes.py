@@ -81,7 +81,7 @@ def test_not_ready_cause_comes_from_ready_condition_message(version: str, summar
     assert reason(wire, version) == f"NotReady: {cause}"
 
 
-def test_cause_falls_back_to_legacy_conditions() -> None:
+def test_reason_why_a_machine_is_not_ready_is_read_from_v1beta1_conditions_if_newer_ones_are_absent() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = listed(NodeHealthy=("False", "NodeConditionsFailed", CNI))
     assert CNI in reason(wire, "v1beta1")

@@ -108,7 +108,9 @@ def test_missing_cluster_gets_no_event_and_raises_no_error() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("uid", "events"), [("uid-1", 1), ("", 0)], ids=["in a pod", "on a laptop"])
-def test_stalled_run_creates_one_event_with_logged_reason_only_in_a_pod(uid: str, events: int) -> None:
+def test_stalled_run_creates_one_kubernetes_event_with_the_reason_but_none_when_run_outside_a_workflow(
+    uid: str, events: int
+) -> None:
     world, log = Simulation(cluster="homelab", workers={"homelab-workers": 3}), io.StringIO()
     SCENARIOS["stuck-drain"].prepare(world)
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)

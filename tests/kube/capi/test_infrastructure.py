@@ -64,7 +64,7 @@ def test_machines_of_several_kinds_are_found_with_their_templates() -> None:
     ]
 
 
-def test_unreadable_kind_does_not_block_other_kinds() -> None:
+def test_unreadable_infrastructure_machine_kind_does_not_prevent_reading_the_other_kinds() -> None:
     cluster = Plain(infrastructure_machine("a"))
     found, (reason,) = eye(cluster).origins([metal("b", "Secret"), metal("a")])
     assert found.keys() == {metal("a")}
@@ -103,7 +103,7 @@ def test_message_for_kind_not_served_by_api_names_its_provider_and_the_reference
     assert says(why(eye(Plain(version="")), [metal("a", version=said)]), "provider of MetalMachine", LINE % version)
 
 
-def test_version_removed_between_discovery_and_list_is_rediscovered() -> None:
+def test_api_discovery_is_repeated_if_the_discovered_version_is_no_longer_served_when_listing() -> None:
     cluster = Plain()
     cluster.fails = {LIST: NotServed("v1alpha3 has gone")}
     assert says(why(eye(cluster)), PLURAL, "v1alpha3 has gone", "provider of MetalMachine", LINE % "v1alpha3")

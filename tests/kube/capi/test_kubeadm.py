@@ -64,7 +64,9 @@ def test_new_kubernetes_version_outdates_machines_before_the_controller_updates_
 
 
 @pytest.mark.parametrize(("after", "names"), [("2026-01-01T02:30:00Z", ["cp-1", "cp-2"]), ("2027-01-01T00:00:00Z", [])])
-def test_rollout_after_outdates_older_machines_once_it_has_passed(lab: Kubeadm, after: str, names: list[str]) -> None:
+def test_machines_created_before_the_rollout_after_time_become_outdated_once_that_time_has_passed(
+    lab: Kubeadm, after: str, names: list[str]
+) -> None:
     lab.kcp["spec"] |= {"rollout": {"after": after}} if lab.api == "v1beta2" else {"rolloutAfter": after}
     assert outdated(lab) == names
 
@@ -120,7 +122,7 @@ def test_failure_domains_decide_which_control_plane_machine_gets_the_removal_per
     assert permitted(lab.poll()) == [expected]
 
 
-def test_machine_with_delete_annotation_gets_the_permit_first_and_an_outdated_one_wins_a_tie(
+def test_machines_with_the_delete_annotation_get_the_permit_first_starting_with_outdated_ones(
     lab: Kubeadm,
 ) -> None:
     lab.outdate("cp-1", "cp-3")
@@ -130,7 +132,7 @@ def test_machine_with_delete_annotation_gets_the_permit_first_and_an_outdated_on
     assert permitted(lab.poll()) == ["cp-3"]
 
 
-def test_a_broken_machine_goes_first_if_all_other_members_are_healthy(lab: Kubeadm) -> None:
+def test_broken_machine_gets_the_first_permit_only_if_all_other_etcd_members_are_healthy(lab: Kubeadm) -> None:
     lab.outdate()
     break_machine(lab, "cp-3")
     assert permitted(lab.poll()) == ["cp-3"]

@@ -82,7 +82,7 @@ def test_worst_of_duplicate_conditions_wins() -> None:
 
 
 @BOTH
-def test_available_is_read_independently_of_ready(version: str) -> None:
+def test_machine_can_be_parsed_as_ready_while_its_available_condition_is_false(version: str) -> None:
     seen = {**HEALTHY, "Available": ("False", "WaitingForMinReadySeconds")}
     found = sight(machine(version, seen=seen), version)
     assert (found.ready.status, found.available) == (Ready.TRUE, Ready.FALSE)

@@ -135,7 +135,7 @@ SET = st.tuples(st.integers(0, 3), st.sampled_from(["v1.35.0", "v1.34.0"]), st.i
 
 @pytest.mark.thorough
 @given(sets=st.lists(SET, max_size=5), after=st.none() | st.integers(0, 4), now=st.integers(0, 4))
-def test_current_machine_set_matches_cluster_api_algorithm(
+def test_current_machine_set_is_the_one_that_cluster_api_would_choose(
     sets: list[tuple[int, str, int]], after: int | None, now: int
 ) -> None:
     rows = [

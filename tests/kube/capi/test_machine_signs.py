@@ -93,7 +93,9 @@ def test_condition_message_is_truncated_to_200_characters() -> None:
 
 @BOTH
 @pytest.mark.parametrize("kind", ["OwnerRemediated", "HealthCheckSucceeded", "ExternallyRemediated"])
-def test_false_health_check_condition_blocks_remediation(version: str, kind: str) -> None:
+def test_remediation_is_blocked_if_a_machine_health_check_condition_on_the_machine_is_false(
+    version: str, kind: str
+) -> None:
     def claims(status: str) -> tuple[str, ...]:
         return machine_row(machine(version, seen={**HEALTHY, kind: (status, "")}), version).remediation_blocked_by
 
@@ -106,7 +108,7 @@ def test_false_health_check_condition_blocks_remediation(version: str, kind: str
     ("observed", "generation", "stale"),
     [(1, 2, True), (2, 2, False), (3, 2, False), (None, 2, False), (0, None, False)],
 )
-def test_a_status_is_stale_when_it_is_older_than_the_spec(
+def test_machine_status_is_stale_if_its_observed_generation_is_behind_the_spec(
     observed: int | None, generation: int | None, stale: bool
 ) -> None:
     wire = machine(generation=generation)
@@ -192,7 +194,7 @@ def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str)
 
 
 @BOTH
-def test_ready_node_under_pressure_blocks_remediation(version: str) -> None:
+def test_machine_is_not_remediated_if_its_node_is_under_pressure_but_still_ready(version: str) -> None:
     """Check that a Ready Node under pressure, such as a full disk, is not remediated.
 
     It still serves, although its Machine is not Ready.
@@ -238,7 +240,7 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 
 
 @BOTH
-def test_machine_health_check_blocks_remediating_a_talos_control_plane_only_via_external_remediation(
+def test_talos_control_plane_machine_is_left_to_a_machine_health_check_only_for_external_remediation(
     version: str,
 ) -> None:
     """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""
@@ -252,7 +254,7 @@ def test_machine_health_check_blocks_remediating_a_talos_control_plane_only_via_
 
 @BOTH
 @pytest.mark.parametrize("mark", ["skip-remediation", "remediate-machine", "delete-machine"])
-def test_skip_remediation_remediate_machine_and_delete_machine_annotations_block_remediation(
+def test_each_cluster_api_annotation_that_skips_remediates_or_deletes_a_machine_blocks_remediation(
     version: str, mark: str
 ) -> None:
     found = machine_row(machine(version, annotations={f"{LABEL}{mark}": ""}), version)

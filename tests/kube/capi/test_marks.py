@@ -44,7 +44,7 @@ def changed(kind: str, part: str, **fields: Any) -> Change:
 
 
 @pytest.mark.parametrize("pool", [CP, WORKERS], ids=str)
-def test_remediation_is_allowed_if_nothing_changed_since_the_last_poll(pool: Pool) -> None:
+def test_final_recheck_allows_remediation_if_cluster_pool_and_machine_are_unchanged_since_the_poll(pool: Pool) -> None:
     assert why(lambda objects: None, pool) is None
 
 
@@ -64,7 +64,7 @@ def test_remediation_is_allowed_if_nothing_changed_since_the_last_poll(pool: Poo
         (changed("Machine", "metadata", resourceVersion="11"), CP, "Machine w-1 has changed since the last poll"),
     ],
 )  # fmt: skip
-def test_pause_hold_or_machine_change_since_the_last_poll_blocks_remediation_and_is_named(
+def test_remediation_is_blocked_with_a_reason_if_a_pause_hold_or_machine_change_follows_the_poll(
     change: Change, pool: Pool, said: str | None
 ) -> None:
     assert why(change, pool) == said

@@ -109,7 +109,7 @@ def test_machines_of_old_infrastructure_kind_are_outdated_after_template_changes
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
-def test_forbidden_infrastructure_kind_marks_pool_unknown_without_error(
+def test_pool_state_is_unknown_but_the_poll_succeeds_if_rbac_forbids_reading_its_infrastructure_kind(
     verb: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(**{DEV: [infrastructure_machine("other", "DevMachine", "v1beta2")]})
@@ -148,7 +148,7 @@ def test_permission_revoked_during_run_marks_pool_unknown(serve: Serve, clock: S
 
 
 @BOTH
-def test_unserved_kind_marks_pool_unknown_and_names_provider_to_install(
+def test_pool_state_is_unknown_if_its_infrastructure_kind_is_not_installed_and_the_provider_is_named(
     version: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(version)
@@ -303,7 +303,7 @@ def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind
     assert looks(eye)
 
 
-def test_snapshot_is_not_marked_fully_refreshed_when_it_reuses_lists_from_a_failed_poll(
+def test_poll_that_reuses_lists_from_a_failed_poll_does_not_claim_to_have_relisted_every_kind(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()
@@ -337,7 +337,7 @@ def test_every_machine_is_checked_against_the_required_conditions_parameter(serv
     assert {each.unmet for each in observer(serve(), clock).poll().machines} == {()}
 
 
-def test_worker_of_unlisted_machine_set_is_orphaned(serve: Serve, clock: StandingClock) -> None:
+def test_worker_is_orphaned_if_the_machine_set_that_owns_it_is_not_found(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][5]["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-9")
     seen = observer(server, clock).poll()

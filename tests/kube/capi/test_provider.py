@@ -43,7 +43,7 @@ def test_rollout_of_ungated_control_plane_fails_run_and_suggests_pausing(lab: Ku
     assert ["kubeadmcontrolplane homelab-cp" in command for command in verdict.commands] == [True]
 
 
-def test_wrong_provider_setting_fails_a_watch_mode_run_only_if_the_control_plane_cannot_be_read(lab: Kubeadm) -> None:
+def test_watch_mode_tolerates_a_wrong_provider_setting_as_long_as_the_control_plane_is_readable(lab: Kubeadm) -> None:
     watch = {"enforce": False, "controlPlaneProvider": "talos"}
     assert decision(lab.poll(**watch)) == "converged"
     lab.fails = {GET: Forbidden("no")}

@@ -162,7 +162,7 @@ def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Sc
     assert (not old and not pool.unfinished) is (shown == "rolled")
 
 
-def test_new_machine_without_conditions_has_unknown_readiness_and_its_status_is_not_stale() -> None:
+def test_just_created_machine_is_parsed_with_unknown_readiness_but_not_marked_as_stale() -> None:
     parsed = [machine for machine in make_poll("talos", "created").machines if machine.ready == "Unknown"]
     assert parsed
     assert not any(machine.stale or machine.node or machine.foreign for machine in parsed)

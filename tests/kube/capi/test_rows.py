@@ -76,7 +76,7 @@ def test_only_valid_ip_addresses_and_hostnames_are_kept(version: str) -> None:
 
 
 @BOTH
-def test_a_required_condition_is_met_only_by_true(version: str) -> None:
+def test_required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing(version: str) -> None:
     seen = {**HEALTHY, "Settled": ("True", "Synced"), "Quiet": ("False", "Resync"), "Asked": ("Unknown", "")}
     wire = machine(version, seen=seen)
     new = wire["status"]["conditions"] if version == "v1beta2" else wire["status"]["v1beta2"]["conditions"]
@@ -87,7 +87,7 @@ def test_a_required_condition_is_met_only_by_true(version: str) -> None:
 
 
 @BOTH
-def test_legacy_condition_does_not_satisfy_required_condition(version: str) -> None:
+def test_required_condition_counts_as_missing_if_it_exists_only_among_the_old_v1beta1_conditions(version: str) -> None:
     wire = before_the_upgrade(machine(version))
     assert machine_row(wire, version, ("NodeHealthy",)).unmet == ("NodeHealthy is missing",)
 

@@ -53,7 +53,7 @@ SET = PoolRow(
 
 
 @BOTH
-def test_machine_set_parses_to_expected_row(version: str) -> None:
+def test_all_needed_fields_of_a_machine_set_are_parsed(version: str) -> None:
     wire = machine_set(version, replicas=2)
     whole = replace(SET, template=machine_template(wire), ready=0)
     assert machine_set_row(wire, version) == whole
@@ -86,7 +86,7 @@ def test_machine_deployment_parses_to_expected_row(version: str) -> None:
     )
 
 
-def test_control_plane_parses_to_expected_row() -> None:
+def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
     wire = control_plane()
     assert control_plane_row(wire, "v1alpha3") == replace(
         SET,

@@ -106,7 +106,7 @@ def test_snapshot_has_every_machine_field(version: str) -> None:
 
 
 @BOTH
-def test_machine_without_node_carries_the_message_about_the_node_it_waits_for(version: str) -> None:
+def test_snapshot_keeps_the_condition_message_that_says_which_node_a_machine_is_waiting_for(version: str) -> None:
     wire = control_plane_machine(version)
     del wire["status"]["nodeRef"]
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
@@ -118,7 +118,7 @@ def test_machine_without_node_carries_the_message_about_the_node_it_waits_for(ve
 
 
 @BOTH
-def test_snapshot_has_every_pool_field(version: str) -> None:
+def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_snapshot(version: str) -> None:
     md, cp = deployment(version), control_plane(replicas=5)
     for wire in (md, cp):
         wire["metadata"] |= {"deletionTimestamp": LATER, "annotations": PAUSED, "generation": 7}
@@ -242,7 +242,7 @@ def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -
     ]
 
 
-def test_no_legacy_conditions_note_when_machines_have_no_conditions() -> None:
+def test_machines_without_any_conditions_cause_no_note_about_an_old_cluster_api_version() -> None:
     """Check that the note about an old Cluster API version appears only if Machines have legacy conditions."""
     bare = machine("v1beta1", seen={})
     bare["status"]["conditions"] = []

@@ -77,7 +77,7 @@ def test_talos_config_equality_matches_provider_deep_equal(case: str) -> None:
 
 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
-def test_empty_list_and_missing_list_compare_as_equal_but_the_field_is_reported_separately(case: str) -> None:
+def test_empty_list_versus_missing_list_is_not_a_template_difference_but_can_still_be_detected(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == {case}
@@ -85,7 +85,7 @@ def test_empty_list_and_missing_list_compare_as_equal_but_the_field_is_reported_
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
-def test_empty_and_absent_image_factory_fields_compare_as_equal_but_the_mismatch_is_recorded(
+def test_empty_image_factory_field_equals_an_absent_one_but_is_still_detected_as_empty(
     empty: dict[str, Any],
 ) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
@@ -93,13 +93,13 @@ def test_empty_and_absent_image_factory_fields_compare_as_equal_but_the_mismatch
     assert only_empty_in_one(one, other)
 
 
-def test_image_factory_and_unknown_fields_count_as_differences() -> None:
+def test_change_to_image_factory_or_to_an_unknown_config_field_makes_a_machine_outdated() -> None:
     factory = {"imageFactory": {"extensions": ["siderolabs/drbd"], "overlay": {"name": "rpi"}}}
     assert len(differences({**BASE, **factory}, BASE)) == 1
     assert differences({**BASE, "fieldOfTomorrow": 1}, BASE)[0].startswith("controlPlaneConfig.fieldOfTomorrow ")
 
 
-def test_adding_a_config_patch_is_a_real_difference_and_not_just_an_empty_versus_a_missing_field() -> None:
+def test_adding_a_patch_to_an_empty_config_patch_list_counts_as_a_real_change() -> None:
     one, other = talos_fingerprints({**BASE, "configPatches": []}), talos_fingerprints(patch(1))
     assert len(talos_differences(one, other)) == 1
     assert only_empty_in_one(one, other) == set()
@@ -253,7 +253,7 @@ def test_machine_template_parses_equally_from_v1beta1_and_v1beta2() -> None:
     assert machine_template(deployment("v1beta1")) == machine_template(deployment("v1beta2"))
 
 
-def test_cloned_from_needs_both_name_and_groupkind_annotations() -> None:
+def test_source_template_of_an_infrastructure_machine_is_known_only_with_both_cloned_from_annotations() -> None:
     wire = infrastructure_machine("cp-1-metal")
     origin = cloned_from(wire)
     assert origin is not None

@@ -34,7 +34,9 @@ def read(annotations: dict[str, str], status: str, kubelet: str = "v1.35.0", **f
         ({}, RUNNING, "end of the update"),
     ],
 )
-def test_a_running_update_names_what_it_waits_for(annotations: dict[str, str], message: str, awaited: str) -> None:
+def test_status_of_an_unfinished_in_place_update_names_what_it_is_waiting_for(
+    annotations: dict[str, str], message: str, awaited: str
+) -> None:
     row = read(annotations, "True", message=message)
     assert awaited in row.updating
     assert (row.update_failed, row.update_changed_at) == (False, datetime(2026, 1, 1, 11, tzinfo=UTC))
@@ -59,7 +61,7 @@ def test_kubelet_is_reported_as_old_only_if_its_version_is_lower_than_the_machin
 @pytest.mark.parametrize(
     ("key", "sources"), [("receive-machines-from-machinesets", ("a", "b")), ("move-machines-to-machineset", ("set-1",))]
 )
-def test_machine_sets_that_give_up_machines_for_an_in_place_update_are_read_from_annotations(
+def test_annotations_show_which_machine_sets_machines_are_moved_from_in_an_in_place_update(
     key: str, sources: tuple[str, ...]
 ) -> None:
     item = machine_set()

@@ -214,7 +214,7 @@ def test_default_values_are_not_serialized() -> None:
     assert kept["memory"] == {"started_at": "2026-01-01T12:00:00Z"}
 
 
-def test_only_last_ten_remediation_records_keep_their_reason() -> None:
+def test_lease_stores_the_justification_of_only_the_last_ten_remediation_actions() -> None:
     ledger = LeaseState(acts=tuple(reversed(acts(12))))
     assert [bool(act.why) for act in read(written(ledger)).acts] == [False] * 2 + [True] * 10
 

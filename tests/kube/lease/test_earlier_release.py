@@ -84,7 +84,7 @@ def test_pool_generations_are_read_from_the_new_lease_key_if_the_legacy_key_is_a
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("moment", RUNNING)
-def test_run_resumes_from_previous_release_lease(moment: str) -> None:
+def test_run_resumes_from_a_lease_written_by_the_previous_release(moment: str) -> None:
     """Check that a run resumes from the previous release's Lease: that release rebooted a stuck machine at minute 38,
     and this one deletes it half an hour after the boot.
     """
@@ -106,7 +106,7 @@ def deleted_after(bench: Bench) -> float:
 
 
 @pytest.mark.thorough
-def test_previous_release_remediations_count_against_budget() -> None:
+def test_remediations_recorded_by_the_previous_release_count_towards_max_remediations() -> None:
     bench = until(45, maxRemediations="1")
     replaced(bench, "reboot-proven")
     ending = bench.run()
@@ -116,7 +116,7 @@ def test_previous_release_remediations_count_against_budget() -> None:
 
 
 @pytest.mark.thorough
-def test_run_is_refused_if_a_run_of_the_previous_release_rebooted_a_machine_and_stored_no_result() -> None:
+def test_run_is_refused_if_the_last_run_used_the_previous_release_and_left_no_result_after_a_reboot() -> None:
     bench = until(45)
     replaced(bench, "reboot-proven")
     again = next_run(bench, "another-run")
@@ -151,7 +151,7 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
         assert keys(list(own)) >= keys(list(other))
 
 
-def test_previous_release_knows_the_remediation_states_and_machine_stages_stored_in_the_lease() -> None:
+def test_lease_stores_only_remediation_states_and_machine_stages_that_the_previous_release_can_parse() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
     memory = lease_state_of(RECORDED["act-sent"]).progress

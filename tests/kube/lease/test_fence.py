@@ -159,7 +159,7 @@ def test_lease_held_by_a_finished_workflow_does_not_block_a_new_run(
     ],
     ids=["its outcome", "its act"],
 )
-def test_run_reports_its_lease_as_lost_if_the_holder_changed_even_if_its_state_is_still_there(
+def test_run_has_lost_its_lease_if_the_holder_changed_even_if_the_lease_still_stores_the_runs_state(
     bench: Bench, world: Simulation, kept: LeaseState, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
@@ -229,7 +229,7 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     assert world.find("Lease", LEASE_NAME) is None
 
 
-def test_peek_returns_the_stored_state_and_reports_no_conflict_if_the_lease_is_ours_or_free(
+def test_peek_reads_the_state_of_a_free_lease_or_this_runs_own_lease_without_reporting_a_conflict(
     bench: Bench, world: Simulation
 ) -> None:
     assert fence(bench).peek() == (LeaseState(), None)
@@ -269,7 +269,7 @@ def test_held_lease_counts_as_lost_when_one_of_its_annotations_cannot_be_parsed(
     ],
     ids=["its steps could not say", "its step has said", "another run's"],
 )
-def test_run_result_is_stored_when_the_lease_is_released_only_if_no_step_has_stored_one(
+def test_releasing_the_lease_stores_the_run_result_unless_a_step_has_already_stored_one(
     bench: Bench, world: Simulation, known: LastRun, stored: tuple[int | None, str, dict[str, int]]
 ) -> None:
     holding(bench, LeaseState(outcome=known))
@@ -287,7 +287,7 @@ def test_only_holder_can_release_lease(bench: Bench, world: Simulation) -> None:
     assert lease(world)["spec"]["holderIdentity"] == OTHER
 
 
-def test_releasing_lease_keeps_the_record_of_an_earlier_failed_run(bench: Bench, world: Simulation) -> None:
+def test_releasing_the_lease_does_not_erase_an_earlier_runs_stored_failure(bench: Bench, world: Simulation) -> None:
     earlier, held = LastRun("uid-0", "run-0", {"pool": 1}, 3, "two were down", world.now()), fence(bench)
     held.acquire(first_pod=True)
     held.write(LeaseState(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))

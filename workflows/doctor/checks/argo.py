@@ -62,9 +62,9 @@ def _controller(facts: Facts, deployment: Object) -> Controller:
 
 
 def _mismatch(facts: Facts, deployment: Object) -> str:
-    """Return why this Argo workflow controller would ignore the runs, or "" if it would not.
+    """Return why this Argo workflow controller would ignore the runs, or "" if it would pick them up.
 
-    If its command-line flags already restrict it to another namespace, its ConfigMap need not be readable.
+    Its ConfigMap is not read if its command-line flags already restrict it to another namespace.
     """
     argo = facts.site.argo
     namespace = managed_namespace(deployment) or _controller(facts, deployment).namespace

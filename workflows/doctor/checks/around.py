@@ -101,7 +101,10 @@ def _credential(facts: Facts, cluster: Cluster, keys: Object) -> Row:
 
 
 def receivers(facts: Facts) -> Iterator[Row]:
-    """Check that each notification Secret has a URL, which would otherwise show only during a run."""
+    """Check that each notification Secret has the key `url`.
+
+    Without this check, a missing URL would go unnoticed until a run.
+    """
     namespace = facts.site.argo.namespace
     for name in facts.site.notify_secrets:
         if "url" in mapping(facts.get(SECRET, namespace, name) or {}, "data"):
@@ -145,8 +148,8 @@ def _never_begun(facts: Facts, run: Object) -> bool:
 def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
     """Return a message if the Cluster's Lease is held by a run that has stopped renewing it, else None.
 
-    A finished run is not reported, because the next run takes over its Lease. A holder from another namespace is
-    reported even then.
+    A finished run in `namespace` is not reported, because the next run takes over its Lease. A run in another namespace
+    is reported whether or not it has finished.
     """
     holder, renewed = Holder.parse(text(lease, "spec", "holderIdentity")), instant(lease, "spec", "renewTime")
     if holder is None or renewed is None or facts.now - renewed <= SILENT:

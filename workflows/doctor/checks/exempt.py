@@ -18,7 +18,10 @@ from workflows.yamls.hints import did_you_mean
 
 
 def pools(facts: Facts) -> Iterator[Row]:
-    """Warn about an exempt name that matches no MachineDeployment, because the intended pool stays gated."""
+    """Warn if the config file exempts a MachineDeployment from the gate, but none has that name.
+
+    The pool that the user meant to exempt would still need permits.
+    """
     clusters = [each for each in facts.site.clusters if each.exempt.keys]
     for cluster in clusters:
         where, names = f"{cluster.namespace}/{cluster.name}", cluster.exempt.machine_deployments
@@ -36,9 +39,9 @@ def pools(facts: Facts) -> Iterator[Row]:
 
 
 def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    """Check that the applied policy and the config file exempt the same pools.
+    """Check that the installed admission policy and the config file exempt the same pools.
 
-    A difference leaves a pool ungated, or held with no run to permit it.
+    If they differ, a pool is either not gated at all, or blocked by the gate although no run grants it permits.
     """
     if policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)):
         pattern = rf"'{re.escape(cluster.name)}/(control-plane|workers/[^']+)'"

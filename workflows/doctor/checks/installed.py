@@ -81,8 +81,8 @@ def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
 def _parameters(template: Object) -> list[tuple[str, list[str]]]:
     """Return the parameter names in the WorkflowTemplate's arguments and in each template's inputs.
 
-    Comparing them detects a WorkflowTemplate from another release. Values are left out, except that of the parameter
-    named `contract`.
+    Comparing them detects a WorkflowTemplate from another release. Only the parameter `contract` includes its value,
+    which is the version of the interface between the template and the image.
     """
     rows = [("arguments", items(template, "spec", "arguments", "parameters"))]
     rows += [(text(each, "name"), items(each, "inputs", "parameters")) for each in items(template, "spec", "templates")]

@@ -1,4 +1,7 @@
-"""Check that the templates of `templateRef` hooks exist and use none of the orchestrator's ServiceAccounts."""
+"""Check the Argo templates that hooks reference with `templateRef`.
+
+Each must exist, and must not run as one of this tool's own ServiceAccounts.
+"""
 
 from collections.abc import Iterator
 

@@ -1,6 +1,7 @@
 """Argo CD health checks for enforce mode.
 
-They add the gate's state to the health messages only, so a rollout that the gate holds never blocks a sync wave.
+The gate's state appears in an object's health message but does not change its health status. A rollout that waits at
+the gate therefore never blocks a sync wave.
 """
 
 import json

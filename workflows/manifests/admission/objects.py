@@ -45,7 +45,8 @@ def files(site: Site) -> dict[str, list[Manifest]]:
 def definition() -> Manifest:
     """Return the RolloutPermit CRD.
 
-    It has no clusterctl label, because `clusterctl move` would delete the RolloutPermit while its binding needs it.
+    It has no clusterctl label. With one, `clusterctl move` would delete the RolloutPermit, which the admission policy's
+    binding still needs.
     """
     head = _metadata(crd.NAME, -6, _NEVER_PRUNED)
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", head, spec=crd.spec())

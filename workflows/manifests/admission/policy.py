@@ -27,9 +27,9 @@ from workflows.manifests.metadata import Manifest
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 SPELLED_OUT = 20
-"""The number of clusters above which the policy's CEL expressions are shortened.
+"""The number of clusters above which the admission policy's CEL expressions use a shorter form.
 
-Instead of naming most of the clusters, an expression then names the few that differ.
+If something applies to most clusters, the shorter form lists only the exceptions.
 """
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"

@@ -122,8 +122,10 @@ def open_command(namespace: str, cluster: str, pool: str) -> str:
 
 
 def generated_name(namespace: str, cluster: str, entry: str) -> str:
-    """Return a shell `$(kubectl ...)` expression that looks up the MachineDeployment generated for an entry of a
-    Cluster's `spec.topology`.
+    """Return a shell expression, `$(kubectl ...)`, that gives the name of a MachineDeployment generated from a
+    Cluster's topology.
+
+    `entry` is the name that the deployment has in the Cluster's `spec.topology`.
     """
     labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME}={entry}"
     return f"$(kubectl -n {namespace} get machinedeployments -l {labels} -o name | cut -d/ -f2)"

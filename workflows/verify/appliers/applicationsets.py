@@ -26,8 +26,8 @@ CHANGING = ("kustomize", "directory", "plugin", "helm")
 def applications(item: Object, context: Context) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
-    Some parts of an ApplicationSet cannot be resolved offline. They are errors if they may change machines. Otherwise
-    they are only noted in `context.elsewhere`.
+    A part that cannot be resolved offline is an error if it may change machines. Otherwise it is only added to
+    `context.elsewhere`, the list of content that `verify` could not read.
     """
     made = list(_made(item, context))
     if not any(each.judged for applier, _ in made for each in applier.objects):

@@ -1,7 +1,8 @@
 """Find the Argo CD instances that a repository configures, and which instance applies a given object.
 
-Each argocd-cm ConfigMap counts as one instance. Settings found elsewhere (a patch of that ConfigMap, Helm values, the
-Argo CD operator's resource) belong to the instance with the closest path.
+Each argocd-cm ConfigMap counts as one instance. Settings can also be in a patch of that ConfigMap, in Helm values or in
+the Argo CD operator's resource. Such settings are assigned to the instance whose files are nearest to them in the
+repository.
 """
 
 import os
@@ -18,9 +19,9 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """The paths associated with a manifest, such as its own file and that of the Application that applies it.
+    """A manifest's location in the repository, used to find the nearest Argo CD configuration.
 
-    They are compared with other paths to find the nearest Argo CD configuration in the repository.
+    It consists of several paths, such as the manifest's own file and the file of the Application that applies it.
     """
 
     def __init__(self, paths: Iterable[str]) -> None:
@@ -68,11 +69,11 @@ class ArgoCds:
         self._documents = [each for each in documents if each.place.path not in claimed]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
-        """Return the Argo CD instances that may sync this object. None stands for an instance whose argocd-cm is not in
-        the repository.
+        """Return the Argo CD instances that may sync this object. None in the list stands for an instance whose
+        argocd-cm is not in the repository.
 
-        If the repository is ambiguous, return all candidates: an extra setting is harmless, but a missing one blocks a
-        sync forever.
+        If several are equally likely, return them all. Requiring a setting in one too many is harmless, but missing the
+        right one can block a sync forever.
         """
         if len(self.known) < 2:
             return [*self.known] or [None]

@@ -35,12 +35,12 @@ class Arrival:
     home: str = ""
     """The folder of the cluster to which this Application or Kustomization belongs.
 
-    It is set only for top-level ones, and only if the repository has several clusters.
+    Empty if another Application or Kustomization applies this one, or if the repository has only one cluster.
     """
     start: str = ""
     """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
 
-    It is set only for top-level ones.
+    Empty if another Application or Kustomization applies this one.
     """
 
     @property
@@ -98,18 +98,18 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
 
 
 def _begins(first: Applier, item: Object) -> tuple[str, str]:
-    """Return two paths for a top-level Application or Kustomization.
+    """Return (home, start) for a top-level Argo CD Application or Flux Kustomization.
 
-    The first is the folder that holds it. The second is the file or kustomization folder that a user applies by hand to
-    create it.
+    `home` is the folder that holds its manifest. `start` is the file or kustomization folder that a user applies by
+    hand to create it.
     """
     return (first.folder, first.folder) if first.builds[0].folders else (os.path.dirname(item.path), item.path)
 
 
 class _Reader:
-    """A renderer of Applications, Kustomizations and HelmReleases.
+    """Renders Applications, Kustomizations and HelmReleases into the objects that they deploy.
 
-    It caches the result for each place where one is applied.
+    Each is rendered once for every parent that applies it, and the result is cached.
     """
 
     def __init__(self, context: Context) -> None:

@@ -50,7 +50,10 @@ class Context:
     folders: dict[tuple[str, ...], Build] = field(default_factory=dict)
     """Cached builds of Argo CD directory sources, by (folder, recurse, include, exclude)."""
     anywhere: bool = False
-    """Whether an ApplicationSet may apply any folder of the tree, because its path starts with an unresolved value."""
+    """Whether an ApplicationSet could apply any folder in the repository.
+
+    That is so if its source path starts with a template value that cannot be resolved offline.
+    """
     _indexes: dict[int, tuple[list[Object], dict[tuple[str, ...], list[Object]]]] = field(default_factory=dict)
 
     def _named(self, items: list[Object], entry: Node) -> list[Object]:
@@ -98,7 +101,8 @@ class Context:
 
     @property
     def remotes(self) -> set[str]:
-        """Return the git remotes of this checkout that an Argo CD or Flux source in it refers to.
+        """Return this checkout's git remotes, limited to those that one of its Argo CD or Flux manifests uses as a
+        source.
 
         Empty if there are none.
         """
@@ -113,7 +117,11 @@ class Context:
         return not url or "{{" in url or not self.remotes or address(url) in self.remotes
 
     def gone(self, item: Object, at: Node, url: str) -> Build | None:
-        """Return a failed Build if the URL is this repository and the path does not exist in it, else None."""
+        """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
+
+        `at` holds the path, and `url` is the repository that the object refers to. Return None if the path exists or
+        `url` is another repository.
+        """
         path = str(at.value)
         if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path):
             return None
@@ -134,8 +142,9 @@ class Context:
         return texts
 
     def there(self, components: Node, folder: str) -> Node:
-        """Return the kustomize `components` list without the entries that have no kustomization, for
-        `ignoreMissingComponents`.
+        """Return the kustomize `components` list without the folders that have no kustomization file.
+
+        This implements the option `ignoreMissingComponents`.
         """
         found = [each for each in components.items() if self.kustomized(os.path.normpath(f"{folder}/{each.value}"))]
         return Node(found, components.place)

@@ -193,8 +193,9 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
 
 
 def _looked_at(item: Object, kind: str, url: str) -> str:
-    """Return a command that inspects an external source: clone and verify it if it is git, else
-    list it in the cluster.
+    """Return a shell command with which the user can inspect a Flux source outside this repository.
+
+    For a git source, the command clones and verifies it. Otherwise it lists the Kustomization's objects in the cluster.
     """
     if kind == "GitRepository" and url:
         return f'built=$(mktemp -d) && git clone -- {shell.word(url)} "$built" && capi-rollout verify "$built"'

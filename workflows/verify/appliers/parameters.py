@@ -25,9 +25,9 @@ _INDEXED = re.compile(r"\{\{-?\s*index \.([\w.]+) (\d+)\s*-?\}\}")
 
 
 def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
-    """Return the parameters of each Application that an ApplicationSet generator produces.
+    """Return one set of template parameters for each Application that an ApplicationSet generator produces.
 
-    Return one empty entry if the parameters cannot be determined from the repository.
+    If the repository alone does not determine the parameters, return a single empty set.
     """
     selector = generator.at("selector")
     found = _generated(generator, known, context)
@@ -89,10 +89,10 @@ def _directories(git: Node, context: Context) -> Iterator[Values]:
 
 
 def _files(git: Node, context: Context) -> Iterator[Values]:
-    """Yield the parameters that a git file generator produces: each mapping in each file, plus that file's path
-    parameters.
+    """Yield the template parameters that an ApplicationSet's git file generator produces.
 
-    An empty file yields only its path parameters.
+    Each mapping in a matching file gives one set: its own keys, plus parameters such as `path.basename`. An empty file
+    gives only the `path` parameters.
     """
     wanted, unwanted = _patterns(git.items("files"))
     for file in context.files:
@@ -145,7 +145,11 @@ def bounded(found: Sized) -> None:
 
 
 def _merged(merge: Node, context: Context) -> list[Values]:
-    """Return the first generator's entries, each merged with the other generators' entries that match its mergeKeys."""
+    """Evaluate an ApplicationSet's merge generator, and return its parameter sets.
+
+    Each set of the first child generator is merged with the other children's sets that have the same values for
+    `mergeKeys`.
+    """
     keys = [str(each.value) for each in merge.items("mergeKeys")]
     first, *others = [values_of(generator, {}, context) for generator in merge.items("generators")] or [[]]
     for other in others:

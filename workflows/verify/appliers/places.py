@@ -10,9 +10,10 @@ UPWARDS = 8
 
 
 class Places:
-    """Maps a path relative to the repository root, such as an Application's source path, to a local folder.
+    """Finds the local folder for a path in the Git repository, such as an Argo CD Application's source path.
 
-    `top` is the repository root, if known; `remotes` are the repository's URLs.
+    The constructor takes the local path of the repository root as `top`, if known, and the repository's URLs as
+    `remotes`.
     """
 
     def __init__(self, folder: str, paths: Iterable[str], top: str | None, remotes: Iterable[str]) -> None:

@@ -1,13 +1,13 @@
-"""Infer which management cluster each top-level Argo CD Application or Flux Kustomization (a root) is applied to.
+"""Guess which management cluster each top-level Argo CD Application or Flux Kustomization belongs to.
 
-A user applies a root by hand, so the repository does not name its cluster. Roots in different folders are assumed to
-belong to different clusters, and roots in one folder to the same cluster.
+These top-level objects are called roots. A user applies them by hand, so the repository does not name their cluster. By
+default, roots in the same folder share a cluster, and roots in different folders do not.
 
-The exception is roots that each define the same object, of a kind that a cluster has only once. Each of their files is
-then assigned to the first cluster that has none of its objects yet.
+Two roots cannot share a cluster if both define an object that a cluster has only once, such as `argocd-cm`. The file of
+each such root is assigned to the first cluster that has none of its objects yet.
 
-A duplicate machine pool does not imply two clusters. More often, a cluster's folder was copied and one pool was not
-renamed. Likewise, if two roots apply the same file, one of them is usually redundant.
+A duplicate machine pool is not taken as a sign of two clusters. More often, a cluster's folder was copied and one pool
+was not renamed. The same goes for two roots that apply the same file: one of them is usually redundant.
 """
 
 from collections.abc import Iterator
@@ -19,7 +19,11 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import APPLIERS, Key, Object
 
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
-"""The kinds whose objects a repository defines only once per cluster. The only ConfigMap that counts is argocd-cm."""
+"""The kinds that help to tell clusters apart: if two files define the same object of such a kind, they are assumed to
+be for different clusters.
+
+Among ConfigMaps, only argocd-cm counts.
+"""
 Brought = dict[tuple[str, Key], str]
 """Maps (destination cluster, object key) to the kustomization or file that defines the object."""
 
@@ -30,8 +34,9 @@ class Root:
     home: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
     start: str
-    """The file or kustomization folder that a user applies by hand to create this top-level Application or
-    Kustomization.
+    """The path that a user passes to `kubectl apply` to create this top-level Application or Kustomization.
+
+    It is a file or a kustomization folder.
     """
     appliers: list[Applier]
     """This top-level Argo CD Application or Flux Kustomization, and all those that it deploys
@@ -63,18 +68,19 @@ def sites(roots: list[Root]) -> dict[Root, str]:
 def _are_several(roots: list[Root]) -> bool:
     """Return whether the top-level Applications or Kustomizations belong to more than one management cluster.
 
-    That is assumed if two of them have the same name. It is also assumed if they are in several folders, counting only
-    those that deploy child Applications or Kustomizations.
+    That is assumed if two of them have the same name, or if more than one folder holds an app-of-apps (one that deploys
+    further Applications or Kustomizations).
     """
     keys = {root.item.key for root in roots}
     return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Map each manually applied file or kustomization in the folder `home` to an ID for its inferred management
-    cluster.
+    """Infer which management cluster each entry point in the folder `home` belongs to, and return a cluster ID for
+    each.
 
-    The first cluster's ID is the folder's name, so that it stays the same when a second cluster is added.
+    An entry point is a file or kustomization that a user applies by hand. The first cluster's ID is the folder's name,
+    so that it stays the same when a second cluster is added.
     """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)

@@ -32,8 +32,10 @@ class Variables:
         self.values: dict[str, str] = {}
         self.unknown: list[str] = []
         self.guessed: set[str] = set()
-        """The variables that verified objects use and whose value is uncertain, because an unreadable `substituteFrom`
-        source may set it.
+        """The variables whose values are uncertain, because a `substituteFrom` source that `verify` cannot read may set
+        them.
+
+        Only variables used in the objects being verified are included.
         """
         self.broken: list[Node] = []
         """Strings with invalid variable syntax, on which Flux fails."""

@@ -13,8 +13,9 @@ from workflows.verify.objects import grouped
 
 
 def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> list[Applier]:
-    """Return an Applier for each kustomization, and each group of plain files, that nothing in the repository refers
-    to.
+    """Build the kustomizations and folders of plain manifests that nothing in the repository refers to.
+
+    A user may apply these by hand, so each is returned as its own Applier (a source of applied objects).
     """
     found = [Applier(f"kustomization {each}", Engine.UNKNOWN, [context.builder.build(each)]) for each in roots]
     for folder, paths in _groups(context, loose, top).items():
@@ -27,8 +28,8 @@ def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> l
 def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
     """Split the files into groups that a user may apply together, keyed by folder.
 
-    Normally all files form one group. If two folders define the same object, they are taken for separate installations
-    and each gets its own group. The same goes for a folder that contains such folders.
+    Normally all files form one group. If two folders define the same object, they are assumed to be separate
+    installations, and each gets its own group. Their parent folder is then also split off from the folders beside it.
     """
     parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
     below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)

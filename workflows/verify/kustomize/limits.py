@@ -32,7 +32,9 @@ If kustomize's `nameReference` is configured, references to those objects are re
 
 
 def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> None:
-    """Record a finding for each unsupported feature that may change or add to the build's objects."""
+    """Add a finding to `build` for each kustomize feature in use that `verify` cannot evaluate and that may change or
+    add objects.
+    """
     objects = [each for each in build.objects if each.judged]
     judged = few([str(each) for each in objects])
     targets = [each for entry in content.items("replacements") for each in _targets(sources, folder, entry)]

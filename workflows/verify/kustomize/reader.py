@@ -55,7 +55,10 @@ class Reader:
         return [Object(as_text(each.root, "annotations")) for each in items]
 
     def contained(self, folder: str, path: str, entry: Node, build: Build) -> bool:
-        """Return whether the load restrictions allow the file, and record a build error if not."""
+        """Return whether kustomize may load the file, and record a build error if not.
+
+        Unless its load restrictions are off, kustomize loads only files in or below the kustomization's folder.
+        """
         if self._restricted and not contains(os.path.realpath(folder), os.path.realpath(path)):
             build.stop(entry.place, f"{path} is not in or below {folder}, as kustomize wants files (folders may be)")
             return False

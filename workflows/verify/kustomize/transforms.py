@@ -45,8 +45,8 @@ def patched(
 ) -> list[Object]:
     """Apply a patch and return all objects, except those that `$patch: delete` removes. Raises NoFit.
 
-    For a patch with a target, kustomize first converts the patch's label and annotation values to strings, even null.
-    `texts=True` does this without a target too.
+    If the patch has a target, its label and annotation values (including null) are first converted to strings, as in
+    kustomize. Pass `texts=True` to convert them for a patch without a target too.
     """
     if isinstance(patch.value, list):
         return _operated(items, target, patch)

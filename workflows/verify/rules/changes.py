@@ -15,7 +15,10 @@ TEMPLATES = {
     *(each.bootstrap_template for each in ADAPTERS if each.immutable_bootstrap),
 }
 METADATA = "spec.template.metadata"
-"""The field path that may change in any Cluster API template. The contract makes only spec.template.spec immutable."""
+"""The field path that may change in any Cluster API template.
+
+Cluster API's provider contract makes only `spec.template.spec` immutable.
+"""
 DATA = "Metal3DataTemplate"
 """The Metal3 template for a machine's data. Its webhook rejects changes to metaData and networkData."""
 IN_PLACE = {
@@ -24,8 +27,8 @@ IN_PLACE = {
 }
 """The fields of an infrastructure template that may be edited in place, by kind. Metadata may always be edited.
 
-Metal3's controller copies the two Metal3MachineTemplate fields to existing machines. `nodeReuse` lets it roll out
-without a spare machine.
+Metal3's controller copies the two Metal3MachineTemplate fields to existing machines. With `nodeReuse`, a Metal3 pool
+can roll out without a spare machine.
 """
 
 
@@ -60,11 +63,11 @@ def diff(since: str, place: Place) -> str:
 
 
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Yield the (new, old) versions of each object that exists both now and in the earlier commit.
+    """Pair each object with its version in the earlier commit, and yield (new, old). Objects without one are skipped.
 
-    Two objects match if they have the same file and the same applying Application or Kustomization. An object that has
-    moved is matched by name. Objects of separate installations are not matched merely because they share a name.
-    Spelling out an object's namespace does not make it a different object.
+    The old version is the one in the same file, applied by the same Application or Kustomization. An object that has
+    moved is matched by name, but a shared name alone does not pair objects of separate installations. Making an
+    object's namespace explicit does not break the match.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}

@@ -71,9 +71,10 @@ def _reasons(now: Seen, pool: Node, was: Seen, old: Node) -> Iterator[Place]:
 def _other_template(
     reference: Reference | None, template: Object | None, old_reference: Reference | None, old: Object | None
 ) -> Iterator[Place]:
-    """Yield the file and line at which a pool's ClusterClass template changed, if that change causes a rollout.
+    """Yield the file and line of a change to a ClusterClass template, if that change rolls out the pool.
 
-    If the template is not in the repository, assume a rollout whenever the class refers to it by a new name.
+    If the template is not in the repository, its content cannot be compared. A new template name then counts as a
+    change.
     """
     if reference is None or old_reference is None:
         return

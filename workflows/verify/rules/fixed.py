@@ -22,7 +22,7 @@ class Fixed:
     kind: Kind
     field: tuple[str, ...]
     version: str = ""
-    """The API version in which the field is immutable. Empty if it is immutable in all versions."""
+    """The API version of `kind` in which `field` is immutable. Empty if it is immutable in all versions."""
     may_change: bool = False
     """Whether the field's value may change, so that only its removal is rejected."""
 
@@ -35,7 +35,10 @@ FIXED = (
     Fixed(CLUSTER, ("spec", "topology"), may_change=True),
     *(Fixed(each.kind, field, each.version) for each in ADAPTERS for field in each.immutable),
 )
-"""The fields that the webhooks of Cluster API 1.10 and 1.14 protect (internal/webhooks, core/webhooks/admission)."""
+"""The fields that Cluster API's webhooks treat as immutable. Those with `may_change` can be changed but not removed.
+
+Source: Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission).
+"""
 REBASE = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
 """The annotation that allows adding a topology to an existing Cluster."""
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"

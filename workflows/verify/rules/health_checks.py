@@ -12,7 +12,7 @@ from workflows.verify.rules import topology
 from workflows.verify.tree import Tree
 
 BOOT = timedelta(minutes=20)
-"""The lowest MachineHealthCheck node startup timeout that causes no warning.
+"""The shortest MachineHealthCheck node startup timeout that `verify` accepts without a warning.
 
 A slow server takes 20 to 30 minutes to be wiped, installed and restarted.
 """

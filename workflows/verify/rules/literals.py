@@ -11,9 +11,10 @@ from workflows.yamls.reading import NotYaml, documents
 SECRET = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
 COMMENT = re.compile(r"\{\{-? ?/\*.*?(\*/ ?-?\}\}|\Z)", re.DOTALL)
 CONTROL = re.compile(r"^\{\{.*|^ *\{\{-? *(if|else|end|range|with|\$\w+ *:?=)(?!\w).*", re.MULTILINE)
-"""Matches a Helm template line to ignore: a statement such as `if` or `end`, or a line that starts with `{{`.
+"""Matches the Helm template lines to ignore.
 
-The former prints nothing, and the indentation of the latter is known only after rendering.
+A statement such as `if` or `end` is ignored because it prints nothing. A line that starts with `{{` is ignored because
+its indentation is known only after rendering.
 """
 CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
 ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)

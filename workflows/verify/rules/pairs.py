@@ -11,7 +11,9 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""A dummy key for grouping objects by cluster or control-plane name. It collects the objects of all other kinds."""
+"""The group key for irrelevant objects when MachineDeployments are grouped by cluster name, or Clusters by
+control-plane name. It matches no real name.
+"""
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:

@@ -58,8 +58,8 @@ def pools(tree: Tree) -> Iterator[Finding]:
 def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
     """Yield findings about a pool's rollout strategy and size.
 
-    An exempt pool is reported only if it is malformed. In enforce mode, an OnDelete MachineDeployment is only a
-    warning.
+    A pool that is exempt from the gate is reported only if it is malformed. In enforce mode, the OnDelete strategy on a
+    MachineDeployment gives a warning instead of an error.
     """
     for found in _pool(pool):
         if found.rule == "malformed" or not is_exempt(tree, applier, item, pool):

@@ -50,9 +50,9 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
 
 
 def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
-    """Return identifiers of the clusters to which the tree applies the object.
+    """Return identifiers of the clusters to which the GitOps repository deploys this object.
 
-    A file that no Application or Kustomization refers to any longer does not count.
+    A copy of the object does not count if no Application or Kustomization refers to its file any longer.
     """
     named = (each for each in tree.around(applier, name_of).get(item.name, []) if each[1].key[:2] == item.key[:2])
     same = (other for other, each in named if same_namespace(other.key(each)[2], applier.key(item)[2]))

@@ -31,11 +31,11 @@ def patches(tree: Tree) -> Iterator[Finding]:
 
 
 def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Chains") -> Iterator[Finding]:
-    """Yield findings for a Sidero Server's Talos patches. They are applied on top of the patches of each pool that may
-    use the Server.
+    """Yield findings for a Sidero Server's Talos patches, applied on top of the patches of each pool that may use the
+    Server.
 
-    An error becomes a warning if it is uncertain which pool gets the Server, and the error does not occur with all of
-    them.
+    An error is downgraded to a warning if it is uncertain that its pool gets the Server, and another such pool has no
+    finding.
     """
     results = []
     for pool in pools:

@@ -1,8 +1,10 @@
 """Check that templates, MachineDeployments and the control plane are applied in that order.
 
-Argo CD applies wave by wave. It has no health check for a bootstrap template or a TalosControlPlane, so their waves
-pass after two seconds; the `health-override` rule covers the wave of a MachineDeployment. Separate Applications are
-unordered. Flux applies the objects of one Kustomization at once, and orders Kustomizations by `dependsOn`.
+Argo CD applies one sync wave after another. It has no health check for a bootstrap template or a TalosControlPlane, so
+after those it starts the next wave in two seconds. Whether it waits for a MachineDeployment is checked by the
+`health-override` rule. Separate Applications are applied in no particular order.
+
+Flux applies the objects of one Kustomization at once, and orders Kustomizations by `dependsOn`.
 """
 
 from collections.abc import Iterator

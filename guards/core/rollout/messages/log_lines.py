@@ -22,8 +22,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 def progress(poll: Poll) -> tuple[int, int]:
     """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    Normally they count machines. If the Workflow has separate steps for each machine, the total is an estimate of the
-    pods that have yet to run.
+    Normally they count machines. If the Workflow runs separate pods for each machine, done is 0 and total estimates how
+    many of those pods have yet to run.
     """
     through, total = _machines(poll)
     if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):

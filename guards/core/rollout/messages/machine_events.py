@@ -21,7 +21,10 @@ class Observed:
     pool: str | None
     reason: str = ""
     created: datetime | None = None
-    """The Machine's creation time. This field and `ready` are set only for a new Machine that is Ready."""
+    """The Machine's creation time.
+
+    None unless this is a new Machine that is Ready, and the same holds for the field `ready`.
+    """
     ready: datetime | None = None
 
 

@@ -124,10 +124,10 @@ def _overdue(poll: Poll) -> Iterator[Message]:
 
 
 def _way_out(poll: Poll, wait: Wait) -> str:
-    """Return the command with which an operator can stop the run from waiting for `wait`.
+    """Return the command that lets an operator skip the delay `wait`.
 
-    The command opens the gate for the blocked machine. If no machine is left to remove, it deletes the record of the
-    unfinished replacement.
+    The command opens the gate for the machine whose removal is delayed. If there is no such machine, it deletes the
+    record of the unfinished replacement.
     """
     held = (m for turn in plan(poll) if wait in turn.waits for removal in turn.removals for m in removal.machines)
     if machine := next(held, None):

@@ -31,9 +31,10 @@ def remarks(poll: Poll) -> Iterator[Finding]:
 
 
 def _explained(poll: Poll) -> Iterator[Finding]:
-    """Yield a note when machines are down but do not count as a budget violation.
+    """Yield a note that explains why machines that are down do not violate the budget.
 
-    Either a starting control-plane machine overlaps with a deleting one (G3), or the cluster is unreachable (G4).
+    Rule G3 tolerates one control-plane machine starting while another is being deleted. Rule G4 tolerates machines that
+    cannot be observed because the workload cluster is unreachable.
     """
     for counts in budgets(poll):
         if counts.handover is not None:

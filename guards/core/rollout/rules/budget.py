@@ -43,7 +43,9 @@ def workers_violations(poll: Poll) -> Iterator[Finding]:
 
 
 def over_budget(counts: Counts, poll: Poll) -> Iterator[Finding]:
-    """Yield the G1, G2 and G5 violations of one budget."""
+    """Yield the violations of one budget: too many machines are deleting (rule G1), not Ready (G2), or missing or
+    unavailable for too long (G5).
+    """
     limit = counts.allowed
     if len(set(counts.deleting) - set(counts.scaling)) > limit:
         yield Finding("G1", f"{counts.label}: {_are(counts.deleting, 'deleting')}, {limit} allowed")
@@ -62,10 +64,11 @@ def over_budget(counts: Counts, poll: Poll) -> Iterator[Finding]:
 
 
 def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
-    """Yield the name of each unavailability budget that has more missing replicas than it allows.
+    """Yield the name of each unavailability budget that is exceeded because too many replicas have no available
+    machine.
 
-    A replica is not counted if it is missing because of scaling or a connectivity outage (rule G4). Nor is a
-    control-plane machine that is allowed to finish starting while the next one is deleted (rule G3).
+    Replicas that are missing because of scaling or a connectivity outage (rule G4) are not counted. Rule G3 also
+    excludes a new control-plane machine that is still starting while the next old one is deleted.
     """
     for counts in filter(None, (*budgets(poll), other_budget(poll))):
         if counts.unexplained_slots > counts.allowed:
@@ -80,9 +83,9 @@ normal.
 """
 
 SUSTAINED_VIOLATIONS = (EMPTY_SLOTS,)
-"""The budget violations that count only after several polls in a row.
+"""The kinds of budget violation that count only after they are seen in several polls in a row.
 
-Such a violation must be listed here, or its consecutive polls are not counted.
+Add any new kind to this tuple, because consecutive polls are counted only for those in it.
 """
 
 

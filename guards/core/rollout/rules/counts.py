@@ -23,7 +23,7 @@ class Counts:
     label: str
     slots: int
     allowed: int
-    """The number of machines that may be down at once. The same limit applies to deleting machines."""
+    """The maximum number of machines that may be down at once. It also limits how many may be in deletion at once."""
     living: int
     """The number of pool-owned machines that are not deleting."""
     available: tuple[Machine, ...]
@@ -41,7 +41,10 @@ class Counts:
     scaling: tuple[Machine, ...]
     """The machines that are being added or removed because `replicas` changed."""
     uncreated: int = 0
-    """Replicas of a scale-up that have no machine yet. Cluster API holds them back during a control-plane upgrade."""
+    """The number of replicas that a scale-up has added but that have no Machine yet.
+
+    Cluster API does not create these Machines while the control plane is upgrading.
+    """
 
     @property
     def missing(self) -> int:
@@ -58,12 +61,13 @@ class Counts:
 
     @property
     def unexplained_slots(self) -> int:
-        """Return how many missing replicas count against the unavailability budget.
+        """Return how many replicas have no available machine and count against the unavailability budget.
 
-        A replica is not counted if it is missing because of scaling or a connectivity outage (rule G4). Nor is a
-        control-plane machine that is allowed to finish starting while the next one is deleted (rule G3).
+        Replicas that are missing because of scaling or a connectivity outage (rule G4) are not counted. Rule G3 also
+        excludes a new control-plane machine that is still starting while the next old one is deleted.
 
-        A surplus machine that is being deleted fills no replica, so it is not subtracted from the count.
+        A surplus machine that is being deleted does not lower the count, because it was never one of the desired
+        replicas.
         """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
@@ -80,7 +84,9 @@ class Counts:
 
 
 def budgets(poll: Poll) -> tuple[Counts, ...]:
-    """Return the machine counts of each budget of this run."""
+    """Return the counts of deleting and not-Ready machines, with one entry for each unavailability
+    budget of this run.
+    """
     return poll.once(_budgets)
 
 

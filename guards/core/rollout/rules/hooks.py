@@ -24,7 +24,7 @@ def due_hooks(poll: Poll, step: Scope) -> Iterator[str]:
 
 
 def has_failed_hook(poll: Poll) -> bool:
-    """Return whether a hook failed during one of the latest machine replacements, finished or not."""
+    """Return whether a hook failed for any machine replacement that the run state still lists, finished or not."""
     latest = {each.number for each in poll.memory.rounds}
     return any(run.failure and run.round in latest for run in poll.memory.workflow.display.hooks)
 

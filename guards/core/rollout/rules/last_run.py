@@ -45,9 +45,10 @@ def _bad_end(ended: LastRun, poll: Poll, ledger: LeaseState) -> Iterator[Finding
 
 
 def _has_only_scaled(pool: Pool, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether this worker pool was only scaled, and had no machine to replace in the failed run.
+    """Return whether this worker pool has only been scaled since the last run failed, and had nothing to replace in
+    that run.
 
-    The failed rollout was then in another pool, so this spec change cannot have fixed it.
+    If so, the failure was in another pool, and scaling this one cannot have fixed it.
     """
     pins = ledger.progress.pinned if ledger.progress else {}
     idle = pool.uid in pins and pins[pool.uid].idle and not is_replacing(poll, pool)

@@ -80,7 +80,9 @@ def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
 
 
 def _is_parked(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool itself is paused and its MachineSets have no machine to create."""
+    """Return whether the pool's own object is paused and the pool has exactly its desired number of machines, so that
+    none will be created.
+    """
     living = sum(m.deleting_since is None for m in snapshot.machines_in(pool))
     return str(pool) in pool.paused and living == pool.replicas
 

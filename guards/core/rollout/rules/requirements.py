@@ -30,7 +30,10 @@ EXEMPT = ", or list the pool under `exempt` in rollout.yaml"
 
 
 def strategy(poll: Poll) -> Iterator[Finding]:
-    """Refuse a rolling pool whose strategy does not delete first, one machine at a time: it needs a spare machine."""
+    """Refuse the run if a pool's rollout strategy would need a spare machine.
+
+    Each pool that is about to roll out must delete the old machine first, and replace one machine at a time.
+    """
     for pool in poll.pools:
         waits_its_turn = pool.wrong_strategy and pool in poll.parked and not pool.pending
         by_hand = poll.parameters.enforce and pool.scope is Scope.WORKERS and pool.strategy.type == "OnDelete"
@@ -73,8 +76,8 @@ def provider_fits(poll: Poll) -> Iterator[Finding]:
 def remediation_is_supported(poll: Poll) -> Iterator[Finding]:
     """Refuse `maxRemediations` above 0 for a cluster that does not support remediation.
 
-    This is skipped if the control plane does not match the configured provider. The value may then be just the config
-    file's default, which should not block a rollout of the workers.
+    The check is skipped if the control plane is not of the configured provider. In that case `maxRemediations` may only
+    be a default from the config file, which should not block a rollout of the workers.
     """
     snapshot, asked = poll.snapshot, poll.parameters.max_remediations
     if asked and snapshot.no_remediation and not snapshot.wrong_provider:

@@ -1,8 +1,7 @@
-"""Decide whether missing machines are due to a scale-up or to a failed rollout, when preflight finds no outdated
-machine.
+"""Decide whether machines are missing because of a scale-up or because a rollout failed.
 
-One poll often cannot tell. Preflight succeeds at once if there is evidence of scaling, and otherwise waits for the
-machines.
+Preflight asks this when it finds no outdated machine. One poll often cannot tell. Preflight succeeds at once if there
+is evidence of scaling, and otherwise waits for the missing machines.
 """
 
 from guards.core.lease_state import LeaseState
@@ -64,7 +63,7 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
     """Return whether a scale-up has not begun yet: the existing machines are healthy, and the controller has added
     none.
 
-    The `plan` command sees pools in this state.
+    This is how a scaled-up pool looks in the preview of the `plan` command.
     """
     machines = _machines(poll, pool)
     if pool.paused or not all(map(is_available, machines)):

@@ -46,10 +46,11 @@ def changed(poll: Poll) -> Iterator[Finding]:
 
 
 def supervised(poll: Poll) -> dict[str, int]:
-    """Return the latest generation of each pool that this run supervised, by pool UID.
+    """Return the latest generation of each pool that this run monitored, by pool UID.
 
-    Empty if the run ends without a budget violation because of a mid-run change, a failed hook, or a blocked removal
-    that waiting cannot resolve. The next run then needs no `--acknowledge`.
+    An empty result means that the next run needs no `--acknowledge`. It is empty if the budget was not violated and the
+    run ends for one of these reasons: the cluster changed mid-run, a hook failed, or a removal is blocked by something
+    that waiting cannot resolve.
     """
     final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
     is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))

@@ -37,10 +37,10 @@ MOST_SUSPENSIONS = 50
 Each suspension nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
 LONGEST_RECHECK = timedelta(hours=12)
-"""The longest time for which a run that is blocked by a check stays suspended before it evaluates the check again.
+"""The upper limit on how long a run stays suspended before it evaluates a failing health check again.
 
-Meanwhile another cluster can use its `maxConcurrentClusters` slot. The usual time is a quarter of the time waited so
-far.
+Up to this limit, each suspension lasts a quarter of the time that the run has already waited. Meanwhile another cluster
+can use the run's `maxConcurrentClusters` slot.
 """
 
 
@@ -84,8 +84,8 @@ def _first_in_line(poll: Poll, step: Scope) -> Turn | None:
 def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
     """Return whether the pool has all its machines, and all of them are stable.
 
-    Three cases are ignored: workers that cannot be created until the control plane is upgraded, surplus workers that
-    have not come up, and `held`. `held` contains the UIDs of unavailable machines that are waiting to be removed.
+    The machines in `held` (by UID) are ignored: they are unavailable and waiting to be removed. So are surplus workers
+    that have not come up, and workers that cannot be created until the control plane is upgraded.
     """
     down = {m.uid for m in poll.snapshot.machines_in(pool) if not is_stable(m, poll)}
     complete = remaining(poll, pool) + blocked_replicas(poll, pool) + len(down & held) >= pool.replicas
@@ -93,7 +93,8 @@ def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
 
 
 def suspension(poll: Poll, step: Scope) -> Wait | None:
-    """Return the wait for which the run should be suspended now, or None.
+    """Return the delay, such as a pending approval, for which the run should be suspended now. None if it should keep
+    running.
 
     A run is never suspended while a permit is usable, because no pod would supervise the removal.
     """
@@ -134,9 +135,9 @@ def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
 
 
 def with_waits(poll: Poll, step: Scope) -> Poll:
-    """Record in the run state the current intentional delays, such as soak or approval.
+    """Record in the run state what the run is deliberately waiting for, such as soak time or approval.
 
-    When they end, the step's timeouts restart.
+    The step's progress timeouts restart when the waiting ends.
     """
     if not poll.parameters.enforce:
         return poll

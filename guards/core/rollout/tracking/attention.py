@@ -40,10 +40,10 @@ def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime |
 
 
 def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
-    """Return the new value of `RunState.stable_at`: when the health checks should have passed for `stableFor`.
+    """Return the time at which the health checks are expected to have passed for their `stableFor` period.
 
-    The first estimate is kept, even while the rollout is temporarily blocked by an unavailable machine and not by a
-    check.
+    The result is stored in `RunState.stable_at`. The first estimate is kept, even if an unavailable machine temporarily
+    blocks the rollout instead of a check.
     """
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None
@@ -76,7 +76,7 @@ def _was_approved(poll: Poll, wait: Wait) -> bool:
 
 
 def held_for(poll: Poll) -> timedelta:
-    """Return how long the run has had a wait that may need a person."""
+    """Return how long the run has been waiting for something that may need an operator's attention."""
     return max(poll.snapshot.server_time - (poll.memory.held_since or poll.snapshot.server_time), timedelta(0))
 
 

@@ -35,9 +35,10 @@ def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
 
 
 def unfinished(snapshot: Snapshot, scopes: Iterable[Scope]) -> list[str]:
-    """Return the reasons why the scopes are not done. Empty if they are done at this poll.
+    """Return the reasons why the rollout of `scopes` (control plane, workers or both) is unfinished. Empty if it is
+    finished.
 
-    A scope without pools is never done.
+    A scope that has no pools always counts as unfinished.
     """
     reasons = []
     for scope in scopes:
@@ -107,9 +108,10 @@ def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
 
 
 def blocker(snapshot: Snapshot, pool: Pool) -> str:
-    """Return the controller's reported reason why the pool's rollout is blocked, or "" if there is none.
+    """Return the controller's message about why the pool's rollout is blocked, or "" if there is none.
 
-    Also return "" if the pool has all its machines and one is unavailable, since that already explains the delay.
+    The message is ignored if the pool has all its machines but one is unavailable, because that machine already
+    explains the delay.
     """
     machines = snapshot.machines_in(pool)
     if not pool.blocked or not snapshot.once(_all_pools)[pool.scope, pool.name]:

@@ -1,10 +1,11 @@
 """Fall back on each machine's last known state while its status is stale or the workload cluster is unreachable.
 
-Only the budget rules G2 and G5, which would end a run, use this fallback. It applies to a machine whose status has been
-stale for up to a minute (`counts_as_ready`). During a workload API outage, it applies to each machine that was last
-seen available (`explained_by_outage`).
+The fallback applies in two cases. A machine with a stale status keeps its last Ready value for up to a minute
+(`counts_as_ready`). During a workload API outage, a machine that was last seen available does not count as down
+(`explained_by_outage`).
 
-Decisions on completion, convergence and remediation use only the current poll (`is_ready`, `is_available`).
+Only the budget rules G2 and G5 use the fallback, because they would end the run. Decisions on completion, convergence
+and remediation use only the current poll (`is_ready`, `is_available`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -42,10 +43,10 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
-    """Return whether to assume that a machine is Ready if its status is already stale at this pod's first poll.
+    """Return whether a machine with a stale status counts as Ready when this pod has never seen its current status.
 
-    Assume so if the stale status is Ready, or if an earlier pod last saw the machine available. During an API outage,
-    the earlier pod's view is ignored here, because the outage rule (G4) evaluates it.
+    It does if the stale status is Ready, or if an earlier pod last saw it available. The second case does not apply
+    during an API outage, which rule G4 handles separately.
     """
     remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
     return machine.ready is Ready.TRUE or remembered
@@ -62,8 +63,8 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
 def explained_by_outage(machine: Machine, memory: RunState) -> bool:
     """Return whether the machine is not Ready only because the workload cluster is unreachable (rule G4).
 
-    Use this only to exempt machines from the budget rules G2 and G5. The exemption ends once the machine has an
-    up-to-date status. It does not cover a machine created after the last poll with connectivity.
+    Use this only to keep such a machine from counting as down in the budget rules G2 and G5. The result is False once
+    the machine's status is up to date, and for a machine created after the cluster was last seen reachable.
     """
     if memory.outage_since is None or not may_serve(machine):
         return False
@@ -75,10 +76,10 @@ def explained_by_outage(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_handed_over(machine: Machine, memory: RunState) -> bool:
-    """Return whether this new control-plane machine was allowed to be not Ready before the outage, and has had no
-    status update since.
+    """Return whether this control-plane machine was tolerated as still starting before the outage, and its status has
+    not been updated since.
 
-    A new machine is allowed to be not Ready while it is still starting and the next one is already deleting (rule G3).
+    Rule G3 tolerates one new machine that is not Ready yet while the next old machine is being deleted.
     """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
@@ -108,10 +109,11 @@ def _was_available(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_starting(machine: Machine, memory: RunState) -> bool:
-    """Return whether this new machine had not become Ready before a workload API outage that is now ending.
+    """Return whether a workload API outage is just ending, and this new machine was still starting when the outage
+    began.
 
-    It may be Ready already although its status does not show that yet, so Cluster API may be replacing the next
-    machine.
+    The machine may have become Ready without its status showing that yet. Cluster API may then already be replacing the
+    next machine.
     """
     way = memory.milestones.get(machine.uid)
     known = memory.good_at is not None and machine.created_at <= memory.good_at
@@ -119,7 +121,10 @@ def _was_starting(machine: Machine, memory: RunState) -> bool:
 
 
 def is_unreachable(snapshot: Snapshot) -> bool:
-    """Return whether Node status is unknown, because Cluster API cannot reach the Nodes or is being upgraded (G4)."""
+    """Return whether the status of the workload cluster's Nodes is unknown (rule G4).
+
+    This happens if Cluster API cannot reach that cluster, or while Cluster API itself is being upgraded.
+    """
     return snapshot.once(_is_unreachable)
 
 
@@ -166,7 +171,8 @@ def note_seen(poll: Poll) -> RunState:
 def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
     """Yield each machine's UID and last known Ready value.
 
-    A machine whose status stays stale while the cluster is reachable counts as not Ready, even during a later outage.
+    If a machine's status stops being updated although the cluster is reachable, the machine eventually counts as not
+    Ready. A later outage does not change that.
     """
     memory = poll.memory
     for machine in machines:
@@ -181,9 +187,9 @@ def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]
 
 
 def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
-    """Return whether a new machine with a Node may have become Ready while no pod of this run was polling.
+    """Return whether a new machine with a Node may have become Ready unobserved, while the run had no pod polling.
 
-    This can be true only at a pod's first poll.
+    This can be true only at the first poll after a step's pod starts.
     """
     memory, way = poll.memory, poll.memory.milestones.get(machine.uid)
     starting = bool(machine.node) and is_young(machine, poll) and not (way and way.was_ready)

@@ -16,9 +16,10 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Track the overlap in which a new control-plane machine is still starting while the next one is being deleted.
+    """Return the run state, noting whether one control-plane machine is still starting while the next is already being
+    deleted.
 
-    Record the two machines when the overlap begins, and forget them when it ends. Call this after `note_seen`.
+    The two machines are recorded for as long as this overlap lasts. Call this after `note_seen`.
     """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.memory
@@ -38,10 +39,10 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def _missed(poll: Poll) -> Handover | None:
-    """Infer that one control-plane machine was starting while the next was deleting, unseen because of an outage.
+    """Return the overlap of a starting and a deleting control-plane machine that an outage kept the run from seeing.
 
-    The evidence is that the new machine has a Node and the provider has moved on to the next machine. Return None
-    without such evidence.
+    Such an overlap is inferred if the new machine has a Node and the provider has moved on to the next machine.
+    Otherwise return None.
     """
     machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
@@ -80,9 +81,10 @@ def ends_in(handover: Handover, poll: Poll) -> timedelta:
 
 
 def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
-    """Return the deleting and the starting control-plane machine if there is exactly one of each, otherwise None.
+    """Return the control-plane machine that is deleting and the one that is down (possibly still starting), or None
+    unless there is exactly one of each.
 
-    A machine that is down only because of a connectivity outage (G4) does not count.
+    A machine that only appears down because the workload cluster is unreachable (rule G4) does not count.
     """
     control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     deleting = [m for m in control_plane if m.deleting_since is not None]
@@ -91,11 +93,10 @@ def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
 
 
 def _may_begin(starting: Machine, poll: Poll) -> bool:
-    """Return whether this control-plane machine, which is not Ready, counts as a new one that may still be starting
-    while the next is deleted.
+    """Return whether this not-Ready control-plane machine is a new one that is still starting, which rule G3 tolerates.
 
-    It must be up to date, or be the newest machine, because a later commit may have outdated it. It must also have been
-    created recently or during this run, because an older machine may have been Ready before.
+    It must have been created recently or during this run, because an older machine may have been Ready before. It must
+    also be up to date, unless it is the newest machine, which a later commit may have made outdated.
     """
     living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
@@ -118,8 +119,9 @@ def _is_starting(machine: Machine, memory: RunState) -> bool:
 
 
 def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether a new control-plane machine's startup may still overlap with the next machine's deletion.
+    """Return whether to keep tracking an overlap of two control-plane machines, one starting and one deleting.
 
-    This is true as long as the deleting machine exists, and during an API outage, when the state is unknown.
+    Tracking continues while the deleting machine exists. It also continues during an API outage, when its state is
+    unknown.
     """
     return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

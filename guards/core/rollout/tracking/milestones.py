@@ -25,7 +25,10 @@ def rank(machine: Machine) -> Rank:
 
 
 def note_milestones(poll: Poll) -> RunState:
-    """Update each machine's milestone and each scope's latest progress in the run state."""
+    """Return the run state, updated with the furthest lifecycle stage of each machine, such as Ready.
+
+    Also record when the control plane and the workers each last made progress.
+    """
     memory, machines = poll.memory, poll.snapshot.machines
     known, now = memory.milestones, poll.now
     milestones = {m.uid: _milestone(known.get(m.uid), m, now) for m in machines}
@@ -48,8 +51,8 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
 def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     """Return a predicate for whether a machine's milestone, such as getting a Node, counts as rollout progress.
 
-    A stalled rollout must still time out while one replica is replaced over and over, or while an autoscaler adds
-    machines to another pool.
+    A milestone does not count if the same replica is being replaced over and over, or if an autoscaler is adding the
+    machine to another pool. Otherwise a stalled rollout would never time out.
     """
     pools = poll.snapshot.pools_of(scope)
     losses = {pool.name: lost(poll, pool) for pool in pools}
@@ -61,8 +64,8 @@ def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
 def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
     """Describe the lifecycle stages that the scope's machines reached since the previous poll. Empty if none.
 
-    A flapping machine is not reported again, because stages only advance. After a pod restart, a Ready machine without
-    a stored stage is not reported either: `lasting_part` does not store the machines that were already Ready.
+    Each stage is reported once, even if the machine flaps. At the first poll after a pod restart, a Ready machine with
+    no stored stage is skipped. It may have been Ready before, because `lasting_part` does not store Ready machines.
     """
     before, resumed = poll.memory.milestones, poll.memory.looked_at is None
     if after == before:

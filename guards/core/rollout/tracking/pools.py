@@ -10,9 +10,10 @@ from guards.parameters import Scope
 
 
 def pin(pool: Pool) -> Pin:
-    """Return the pool's properties that must not change during a run: its generation, replicas and strategy.
+    """Return a `Pin` with the pool's properties that must not change during a run: its generation, replicas and
+    strategy.
 
-    The record's other fields keep their defaults, which describe a pool that is rolling out and has no unfinished
+    The other fields of the `Pin` keep their defaults. These describe a pool that is rolling out and has no unfinished
     scale-up.
     """
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
@@ -25,18 +26,17 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
 
 
 def is_bystander(poll: Poll, known: Pin) -> bool:
-    """Return whether this pool's replicas or strategy may change during the run, because it has had no machines to
-    replace.
+    """Return whether the pool is uninvolved in the rollout, so that its replicas or strategy may change during the run.
 
-    For the control plane, that holds only while another pool rolls out.
+    A pool is uninvolved if it has had no machines to replace. The control plane is uninvolved only if, in addition,
+    another pool is rolling out.
     """
     return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.memory.pinned.values()))
 
 
 def filled(known: Pin) -> int:
-    """Return how many of the pool's desired replicas have had a Ready machine.
-
-    This is all of them, except for those that a scale-up has just added.
+    """Return the pool's desired replica count, minus the replicas that a scale-up added and that have not had a Ready
+    machine yet.
     """
     return known.replicas - known.unfilled
 
@@ -44,7 +44,8 @@ def filled(known: Pin) -> int:
 def note_pins(poll: Poll) -> RunState:
     """Return the run state with each pool's generation, replicas and strategy recorded.
 
-    A pool's record is created when the pool is first seen, and updated at later polls. Runs after `note_milestones`.
+    A pool's record is created when the pool is first seen, and updated at later polls. Call this after
+    `note_milestones`, which records each machine's lifecycle stage.
     """
     known = poll.memory.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
@@ -59,10 +60,10 @@ def note_pins(poll: Poll) -> RunState:
 
 
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
-    """Return the record of a pool's generation, replicas and strategy when the run first sees the pool.
+    """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
-    One poll cannot tell whether missing machines are a scale-up or replacements. They count as a scale-up only if the
-    run was not started for this pool.
+    If machines are missing, one poll cannot tell whether the pool is scaling up or replacing them. A scale-up is
+    assumed only if the run was not started for this pool.
     """
     first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")

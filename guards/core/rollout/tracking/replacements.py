@@ -8,7 +8,10 @@ from guards.core.run_state import RunState
 
 
 def note_replacements(poll: Poll) -> RunState:
-    """Update the count of replaced machines, which never decreases. The first poll records the baseline."""
+    """Update the run's count of replaced machines, which never decreases.
+
+    At the first poll, also record each pool's size and the machines that are already starting.
+    """
     if not poll.memory.sizes:
         starting = (m for m in poll.machines if m.ready is not Ready.TRUE and _is_starting(m, poll))
         sizes = {pool.uid: pool.replicas for pool in poll.pools}
@@ -25,7 +28,7 @@ def is_new(machine: Machine, poll: Poll) -> bool:
 def _is_starting(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is still starting.
 
-    False if it has a Node and its status is out of date, because it may have been Ready for a long time.
+    A machine that has a Node but a stale status does not count as starting, because it may have become Ready long ago.
     """
     return may_be_starting(machine, poll) and not (machine.node and machine.stale)
 

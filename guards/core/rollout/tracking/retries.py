@@ -24,23 +24,26 @@ def note_attempts(poll: Poll) -> RunState:
 def lost(poll: Poll, pool: Pool) -> int:
     """Count the new machines that failed since the pool's rollout last made progress.
 
-    These are the machines created since then, minus those that are still starting.
+    Every machine created in that period counts as failed, unless it is still starting.
     """
     known = poll.memory.attempts.get(pool.uid)
     return max(0, known.created - _starting(poll, pool)) if known else 0
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether a machine that reaches `milestone` no longer counts as progress, because too many new machines
-    failed in a row.
+    """Return whether so many new machines have failed in a row that reaching `milestone` no longer counts as progress.
 
-    For the milestone Ready, one more failed machine is tolerated than for the others.
+    The limit is RETRIES failed machines, or one more if the milestone is Ready.
     """
     return lost_machines > RETRIES + (milestone.rank is Rank.READY)
 
 
 def backlog(poll: Poll, pool: Pool) -> int:
-    """Count the outdated machines still to delete plus the replicas without a Ready, up-to-date machine."""
+    """Return how much work the pool's rollout has left.
+
+    This is the sum of two counts: outdated machines that are not being deleted yet, and replicas that lack a Ready,
+    up-to-date machine.
+    """
     living = _living(poll, pool)
     done = sum(not (m.outdated or m.updating) and m.ready is Ready.TRUE for m in living)
     return sum(bool(m.outdated) for m in living) + max(0, pool.replicas - done)

@@ -29,9 +29,9 @@ def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
 
 
 def timeout(poll: Poll, scope: Scope) -> tuple[Progress, timedelta]:
-    """Return the progress event from which the step's timeout is measured, and the length of that timeout.
+    """Return the rollout's latest progress, and how long after it the step times out.
 
-    The event is the latest one in `scope`, or in a scope that it waits for.
+    Progress counts if it was made in `scope` (control plane or workers), or in a scope that `scope` waits for.
     """
     pools = (pool for each in awaited(poll, scope) for pool in poll.snapshot.pools_of(each))
     settles = max((_settle_time(poll, pool) for pool in pools), default=timedelta(0))
@@ -58,10 +58,10 @@ def _last_progress(poll: Poll, scope: Scope) -> Progress:
 
 
 def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return `scope` (control plane or workers), plus the other scope if `scope` may have to wait for it.
+    """Return the scopes (control plane, workers) that `scope` may have to wait for, including itself.
 
-    Workers wait for the control plane. In enforce mode the control plane also waits for workers, if they share a budget
-    or a worker's replacement is unfinished. The other scope is included even if the run does not cover it.
+    Workers always wait for the control plane. The control plane waits for workers only in enforce mode, if both share a
+    budget or a worker is still being replaced. A scope is included even if the run does not roll it out.
     """
     shared = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
     replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(poll))
@@ -69,9 +69,9 @@ def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
 
 
 def _settling(poll: Poll, scopes: tuple[Scope, ...]) -> Iterator[timedelta]:
-    """Yield, per pool, the delay until a Ready machine counts as available, such as `minReadySeconds`.
+    """Yield each pool's delay between a machine being Ready and counting as available, such as `minReadySeconds`.
 
-    A pool is included only if one of its machines is in that delay, or left it less than `stuckAfter` ago.
+    A pool is included only if that delay is still running for one of its machines, or ended less than `stuckAfter` ago.
     """
     for pool in (pool for scope in scopes for pool in poll.snapshot.pools_of(scope)):
         wait = _settle_time(poll, pool)

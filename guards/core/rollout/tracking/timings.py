@@ -1,7 +1,7 @@
 """Derive a pool's typical replacement durations from its Machines' timestamps, to estimate the next rollout.
 
-Machines are replaced one at a time. So the time between the creation of two Machines (the field `turn`) includes both
-removing an old machine and starting a new one.
+Machines are replaced one at a time. So the time from creating one Machine to creating the next covers a whole
+replacement: removing an old machine and starting a new one.
 """
 
 from collections.abc import Iterable, Mapping

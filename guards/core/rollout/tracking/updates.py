@@ -16,9 +16,9 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 TRANSITIONS = 4
-"""The maximum number of in-place update starts and ends that count as progress if a pool gets no closer to done.
+"""How many starts and ends of in-place updates count as progress while a pool gets no closer to completion.
 
-This corresponds to two full updates.
+After these two full updates, further ones no longer restart the progress timeout.
 """
 
 

@@ -17,9 +17,10 @@ Release = tuple[int, int, int]
 
 @dataclass(frozen=True, slots=True)
 class AnnotationGate:
-    """Describes a provider whose first step in removing a Machine is to set its etcd-leaving annotation.
+    """Describes how to gate a control-plane provider that annotates a Machine as the first step of removing it.
 
-    The admission policy blocks the removal by rejecting that write.
+    The annotation, `etcd-leaving`, announces that the Machine will leave etcd. The admission policy blocks the removal
+    by rejecting that write.
     """
 
     releases: tuple[Release, Release]
@@ -31,10 +32,11 @@ class AnnotationGate:
 
 @dataclass(frozen=True, slots=True)
 class DeleteGate:
-    """The settings for a provider whose machine removals the gate blocks by rejecting the Machine's DELETE.
+    """Settings for a control-plane provider that starts a machine's removal by deleting the Machine. The gate rejects
+    that DELETE until there is a permit.
 
-    Such a provider deletes the Machine first, then removes its etcd member in a pre-terminate hook. Never use this for
-    a provider that removes the member first: a rejected DELETE would leave the machine outside etcd.
+    Such a provider removes the etcd member afterwards, in a pre-terminate hook. Never use this class for a provider
+    that removes the member first: a rejected DELETE would leave the machine outside etcd.
     """
 
     hook: str
@@ -56,9 +58,9 @@ class State:
     etcd_healthy: bool = False
     held_up: tuple[str, ...] = ()
     blocked: str = ""
-    """The provider's reported reason why it cannot create or remove a Machine. Empty if there is none.
+    """The reason that the control-plane provider gives for being unable to create or remove a Machine. Empty if none.
 
-    `blocked`, `etcd_healthy` and `held_up` mean the same as the fields with those names in guards.core.model.Pool.
+    This field, `etcd_healthy` and `held_up` mean the same as in guards.core.model.Pool.
     """
     config: Fingerprints | None = None
     """The bootstrap configuration that the control plane's Machines should have, as field hashes.
@@ -133,7 +135,7 @@ class Assessment:
     """
 
     outdated: Mapping[str, tuple[str, ...]]
-    """The reasons why the provider will replace each Machine, by name."""
+    """Maps each Machine's name to the reasons why the control-plane provider will replace it."""
     notes: tuple[str, ...] = ()
     """Informational messages for the log."""
     unknown: tuple[str, ...] = ()
@@ -154,10 +156,11 @@ class Adapter(ABC):
     bootstrap: Kind
     bootstrap_template: Kind
     compares_origins: bool
-    """Whether this adapter finds outdated machines by comparing their templates and bootstrap configs itself.
+    """Whether this adapter itself compares each machine's template and bootstrap config with the spec to find outdated
+    machines.
 
-    Only then does `assess` need each Member's `origin` and `config`, and the steps' Role allow reading the bootstrap
-    kinds.
+    If true, `assess` needs each Member's `origin` and `config`, and the workflow's Role includes read access to the
+    bootstrap kinds.
     """
     strategy_path: Path
     infrastructure_path: Path
@@ -179,7 +182,10 @@ class Adapter(ABC):
     image: str
     """The name of the provider's controller image, without registry, path and tag."""
     gate: AnnotationGate | DeleteGate | None
-    """Where the admission policy intercepts a removal; None if it cannot."""
+    """The write that the admission policy rejects to stop this provider from removing a Machine.
+
+    It is either setting the etcd-leaving annotation or deleting the Machine. None if the policy cannot stop removals.
+    """
     remediable: bool
     """Whether runs may reboot and delete the Cluster's machines, which needs the Talos API."""
     remediates_itself: bool = False
@@ -187,7 +193,10 @@ class Adapter(ABC):
     event: str
     """The prefix of this kind's event names in the EventSource."""
     labelled: bool = True
-    """Whether the Argo Events Sensor finds the Cluster by the cluster-name label instead of the owner reference."""
+    """True if the Argo Events Sensor reads the Cluster's name from the control plane's cluster-name label.
+
+    False if it reads the name from the control plane's owner reference.
+    """
 
     @property
     def version(self) -> str:
@@ -213,7 +222,7 @@ class Adapter(ABC):
 
     @property
     def granted(self) -> tuple[Kind, ...]:
-        """Return this provider's Kubernetes kinds that the Role of the workflow's steps may read."""
+        """Return the Kubernetes kinds of this provider that the workflow's pods get RBAC permission to read."""
         return (*self.kinds, self.bootstrap_template) if self.compares_origins else self.kinds
 
     def explaining_event(self, member: Member) -> str:

@@ -10,9 +10,10 @@ T = TypeVar("T")
 
 
 def first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
-    """Make the request with each adapter until one's version is served. Raises NotServed if none is.
+    """Try `request` with each adapter, and return the result for the first API version that the cluster serves.
 
-    Discovery of the group is not enough: another provider may serve the same version without this kind.
+    Raises NotServed if it serves none. Looking up the API group's versions would not be enough: another provider may
+    serve the same version without this kind.
     """
     errors = []
     for adapter in adapters:

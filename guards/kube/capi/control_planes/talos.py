@@ -85,9 +85,11 @@ def _differences(member: Member, wanted: State) -> Iterator[str]:
 
 
 def _empty_fields(control_plane: ControlPlane) -> str:
-    """Return the config fields that are empty in the control plane and absent in a TalosConfig, or the reverse.
+    """Return the config fields that are empty in the control plane but absent in a machine's TalosConfig, or the
+    reverse.
 
-    Only the provider treats this as a change. An example is `controlPlaneConfig.configPatches`.
+    An example is `controlPlaneConfig.configPatches: []`. The Talos provider treats such a mismatch as a change,
+    although this tool does not.
     """
     found: set[str] = set()
     wanted = control_plane.state.config

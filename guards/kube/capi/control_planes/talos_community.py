@@ -36,9 +36,10 @@ _EVENT_CURRENT = timedelta(minutes=36)
 
 @dataclass(frozen=True, kw_only=True)
 class TalosCommunity(Talos):
-    """The adapter for the community Talos provider, which checks each Machine for the pre-terminate hook.
+    """The adapter for the community Talos provider.
 
-    Before v0.9 the hook is optional, and without it the member leaves etcd before the DELETE.
+    The adapter checks that each Machine has the pre-terminate hook that removes its etcd member. Before v0.9 of the
+    provider, that hook is optional. Without it, the member leaves etcd before the Machine is deleted.
     """
 
     @property
@@ -104,9 +105,9 @@ def _stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage |
 
 
 def _why_not_served(member: Member, control_plane: ControlPlane) -> str:
-    """Return why the provider is not processing this Machine's hook. Empty if it is.
+    """Return why the provider is not yet running this deleting Machine's pre-terminate hook, or "" if it is running it.
 
-    The provider processes only the oldest deletion, and none while a deleting Machine lacks the hook.
+    The provider handles one deletion at a time, oldest first. It handles none while a deleting Machine lacks the hook.
     """
     if control_plane.paused:
         return f"{control_plane.paused} is paused"
