@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 NODE_NAME = "CAPI_ROLLOUT_NODE_NAME"
 ENDED_BY = (signal.SIGTERM, signal.SIGINT)
 LONGEST_GOODBYE = 3.0
-"""Timeout in seconds for printing the status message after a signal: stdout may be a pipe without a reader."""
+"""Timeout in seconds for printing the status message and revoking permits after a signal.
+
+Stdout may be a pipe without a reader, and the API server may not answer.
+"""
 
 
 class Interrupted(BaseException):
@@ -32,17 +35,21 @@ def main(argv: list[str] | None = None) -> int:
     """Run the step and return its exit code. The log goes to stdout, and a bug's traceback to stderr."""
     stop = threading.Event()
     ended: SimpleQueue[int | BaseException] = SimpleQueue()
-    journal = None
+    journal, argv = None, sys.argv[1:] if argv is None else argv
     try:
         _on_signal(_interrupt)
         journal = _journal()
-        work = (sys.argv[1:] if argv is None else argv, journal, stop, ended)
+        work = (argv, journal, stop, ended)
         threading.Thread(target=_work, args=work, name="step", daemon=True).start()
         result = ended.get()
         _on_signal(_too_late)
     except Interrupted as interrupted:
         stop.set()
-        return _goodbye(journal or _journal(), interrupted.args[0])
+        code = _goodbye(journal or _journal(), interrupted.args[0])
+        from guards.start import revoke_after_signal
+
+        revoke_after_signal(argv)
+        return code
     if isinstance(result, BaseException):
         raise result
     return result

@@ -2,6 +2,7 @@
 
 import os
 import threading
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -19,6 +20,7 @@ from guards.output.journal import Journal
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
 from guards.probes.context import Tools
 from guards.runner.notifier import Receiver
+from guards.runner.revocation import try_revoke
 from guards.runner.rounds import run_round
 from guards.shared.check_specs import SECRETS_FOLDER, decode
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
@@ -44,6 +46,15 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
     except Exception as error:
         journal.end(ServerClock().now(), Result(Exit.BUG, f"internal error, no decision was made: {error!r}"))
         raise
+
+
+def revoke_after_signal(argv: list[str]) -> None:
+    """Try to revoke the run's permits, if `argv` names a step that grants them. Nothing monitors them until a retry."""
+    with suppress(BadInput):
+        command = read_command(argv, os.environ)
+        if command.verb in SCOPES and isinstance(command.parameters, Parameters) and command.parameters.enforce:
+            with closing(_client(command, threading.Event())) as client:  # the step's own client is stopped
+                try_revoke(client, client, command.parameters)
 
 
 def _client(command: Command, stop: threading.Event) -> Client:

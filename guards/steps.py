@@ -43,7 +43,7 @@ from guards.probes.prober import Prober
 from guards.runner.gatekeeper import why_not_live
 from guards.runner.loop import Poller, supervise
 from guards.runner.notifier import Notifier, Receiver, tell_end
-from guards.runner.revocation import revoke_all
+from guards.runner.revocation import revoke_all, try_revoke
 from guards.runner.session import LeaseSession, NoLease, release
 from guards.runner.standby import WaitSession, own_workflow, stand_by, waiting_scope
 from guards.shared.check_specs import Check
@@ -263,7 +263,10 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
     observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
     probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
     prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
-    return Poller(observer, environment.clock, environment.journal, prober)
+    poller = Poller(observer, environment.clock, environment.journal, prober)
+    if parameters.enforce and parameters.workflow_uid:
+        poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
+    return poller
 
 
 def _first_poll(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:

@@ -47,6 +47,8 @@ class Poller:
     clock: Clock
     journal: Journal
     prober: Prober | None = None
+    on_outage: Callable[[], bool] = lambda: True
+    """Called after each failed read of an outage, until it returns True."""
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)
@@ -63,10 +65,12 @@ class Poller:
 
     def reachable(self, ask: Callable[[], T]) -> T:
         """Return the result of the read-only call `ask`, retrying through outages."""
+        handled = False
         while True:
             try:
                 answer = ask()
             except (Unreachable, Malformed) as error:
+                handled = handled or self.on_outage()
                 self._could_not(error)
                 self._rest(self.observer.pace.owed())
                 self._changed |= self.clock.wait(RETRY_AFTER.total_seconds())

@@ -73,6 +73,21 @@ def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, mes
             return ""
 
 
+def try_revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> bool:
+    """Revoke this run's permits because the step can no longer monitor the cluster. Return False if a request failed.
+
+    The run continues, and grants the permits again after a successful poll.
+    """
+    try:
+        gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
+        if _granted_by(gate, parameters):
+            permits = revoked(gate.permits, clock.now() + clock.server_ahead())
+            write_gate(cluster, replace(gate, permits=permits, current_sets={}))
+    except KubeError:
+        return False
+    return True
+
+
 def _is_open(gate: Gate) -> bool:
     return bool(gate.current_sets) or any(permit.revoked_at is None for permit in gate.permits)
 

@@ -113,9 +113,8 @@ def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
     unconfirmed = group.pool is not None and group.pool.uid in poll.memory.unconfirmed
     rolling = unconfirmed or any(m.outdated for m in group.machines)
     oldest = _oldest_outdated(poll, group.pool)
-    updated = {
-        m.uid for m in hosted if not m.outdated and (unconfirmed or (oldest and changed_at(m) > oldest + TOGETHER))
-    }
+    # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
+    updated = {m.uid for m in hosted if not m.outdated and (rolling or (oldest and changed_at(m) > oldest + TOGETHER))}
     new = [m for m in hosted if m.uid in updated or is_in_update(m, poll) or _follows_a_permit(poll, m)]
     yield from (record(m.name, successor=m) for m in new if m is new[-1] or not is_back(m, poll))
     vacant = group.replicas - len(hosted) - len(departing) if rolling else 0

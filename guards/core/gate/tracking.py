@@ -11,6 +11,7 @@ from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_hidden, is_ready, others
 from guards.core.replacements import Cause, Records, Replacement
 from guards.parameters import required_of
+from guards.shared.hooks import Phase, hooks_of
 
 WATCH_EVERY, LONGEST_GAP = timedelta(seconds=30), timedelta(seconds=35)
 """The poll interval while a new machine has never been Ready, and the longest tolerated gap between polls.
@@ -157,7 +158,9 @@ def _followed(poll: Poll, group: Group, record: Replacement, successor: Machine 
     since = available_since(successor, group.pool)
     # The time at which `requiredConditions` were all met is unknown, so use the first poll that sees them met.
     required = required_of(poll.parameters.required_conditions, record.scope)
-    first_seen = record.available_at or (poll.snapshot.server_time if required else since)
+    # The same holds for the end of the hooks, from which the soak time and `stableFor` count.
+    hooks = hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool])
+    first_seen = record.available_at or (poll.snapshot.server_time if required or hooks else since)
     return replace(record, available_at=max(since, first_seen))
 
 

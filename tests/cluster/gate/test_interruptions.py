@@ -48,6 +48,18 @@ def test_rollout_completes_when_the_step_is_killed_at_every_permit_transition(ne
     assert (lab.available(pool, 1), lab.seen.most_outstanding) == (3, 1)
 
 
+def test_step_revokes_its_unused_permit_when_its_workflow_is_deleted(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 1, WEB: 2})
+    with permits_unused(lab):
+        lab.commit(1, WEB)
+        run = lab.submit("workers")
+        lab.until(run, "a permit", lambda: lab.seen.outstanding)
+        lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
+        wait_for("the revocation", lambda: not lab.seen.outstanding)
+    lab.assert_held()
+    assert lab.seen.departures == []
+
+
 @pytest.mark.deep
 def test_only_one_machine_is_removed_if_the_workflow_is_deleted_while_a_permit_is_unused(new_lab: NewLab) -> None:
     """The killed pod cannot revoke its permit, so the permit allows one removal, but no second one."""
@@ -65,6 +77,7 @@ def test_only_one_machine_is_removed_if_the_workflow_is_deleted_while_a_permit_i
     with permits_unused(lab):  # this time the next run finds the permit unused
         run = lab.submit("workers")
         lab.until(run, "a permit", lambda: lab.seen.outstanding)
+        kill_step(lab.management, run.pod("workers"), lab.namespace)
         lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
         run = lab.submit("workers")
         lab.until(run, "the takeover", lambda: lab.seen.status["run"].endswith(run.name))

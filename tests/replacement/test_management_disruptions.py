@@ -1,0 +1,148 @@
+"""The management cluster is disrupted in mid-rollout: failing lists, evicted pods, stopped controllers or a move."""
+
+import signal
+import threading
+from dataclasses import replace
+
+import pytest
+
+from guards import __main__ as entry
+from guards import start
+from guards.flags import Command
+from guards.kube.errors import Unreachable
+from guards.simulator import faults, lags
+from tests.gate.harness import LEASE
+from tests.hooks.argo import AFTER, Hooked
+from tests.replacement.lab import PATIENT, SOAK, SOAKING, Lab
+
+
+class Disrupted(Lab):
+    stopped_until, failing_kind = -1, ""
+
+    def stop_controllers(self, seconds):
+        """Stop the Cluster API controllers, so that all conditions keep their values."""
+        self.stopped_until = self.seconds + seconds
+        for machine in self.machines():
+            lags.hold_back(self, machine, seconds)
+        self.after(seconds + 0.01, self.look_again)
+
+    def reconcile(self, pool):
+        if self.seconds >= self.stopped_until:
+            super().reconcile(pool)
+
+    def fail_lists(self, kind, seconds):
+        self.failing_kind = kind
+        self.changed.add(kind)
+        self.after(seconds, setattr, self, "failing_kind", "")
+
+    def list(self, kind, *rest):
+        if kind.name == self.failing_kind:
+            raise Unreachable("HTTP 500: conversion webhook failed: connection refused")
+        return super().list(kind, *rest)
+
+    def close(self):
+        pass
+
+
+def test_unused_permit_is_revoked_while_machines_cannot_be_listed():
+    """The check fails 20 s after the grant, and the controller retries after 100 s."""
+    lab = Disrupted("w")
+    lab.stall("w")
+    lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 20)
+    lab.on_grant(lab.fail_lists, "Machine", 120, delay=10)
+    lab.on_grant(lab.nudge, "w", delay=100)
+    lab.run(240, pollInterval="5s")
+    assert (len(lab.grants), lab.removed) == (1, [])
+
+
+@pytest.mark.parametrize("pool", ["w", "cp"])
+@pytest.mark.parametrize("delay", [0, 1, 10])
+def test_rollout_finishes_after_a_list_failure_revoked_its_permit(pool, delay):
+    lab = Disrupted(pool)
+    lab.on_grant(lab.fail_lists, "Machine", 30, delay=delay)
+    run = lab.run(pollInterval="5s")
+    run.succeeded()
+    assert "poll failed" in run.log
+    assert not run.logged("unpermitted")
+
+
+@pytest.mark.parametrize(
+    ("step", "workflow", "left"), [("workers", "run-1", 0), ("workers", "run-2", 1), ("preflight", "run-1", 1)]
+)
+def test_sigterm_revokes_only_the_permits_that_the_steps_own_run_granted(step, workflow, left, monkeypatch):
+    lab = Disrupted("w")
+    lab.stall("w")
+    run = lab.run(until=lambda: lab.grants)
+    assert len(lab.unrevoked) == 1
+    parameters = run.parameters.model_copy(update={"workflow_name": workflow})
+
+    def evicted(_argv, _journal, stop):
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGTERM)
+        stop.wait()
+
+    monkeypatch.setattr(entry, "_run", evicted)
+    monkeypatch.setattr(entry, "_goodbye", lambda *_: 75)
+    monkeypatch.setattr(start, "read_command", lambda *_: Command(step, parameters, None, None))
+    monkeypatch.setattr(start, "_client", lambda *_: lab)
+    handlers = {number: signal.getsignal(number) for number in entry.ENDED_BY}
+    try:
+        assert entry.main([]) == 75
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+    assert len(lab.unrevoked) == left
+
+
+def test_check_on_nodes_holds_the_rollout_if_a_node_dies_together_with_the_controllers():
+    """The Machine stays Ready, because nothing updates it. Only a check reads the Node itself."""
+    lab, died = Disrupted("w"), []
+
+    def die():
+        died.append(lab.seconds)
+        faults.power_loss(lab, "w-3")
+        lab.stop_controllers(350)
+
+    lab.check(lambda: not died or lab.seconds < died[0] + 50)
+    lab.on_ready("w-4", die, delay=10)
+    lab.run(900, **SOAKING, **PATIENT)
+    assert lab.permitted == ["w-1"]
+
+
+@pytest.mark.parametrize("pool", ["w", "cp"])
+def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(pool):
+    lab = Lab(pool)
+    lab.replace_first(f"{pool}-4", **SOAKING)
+    available = lab.available_at(f"{pool}-4")
+    lab.stop_run()
+    lab.restore_with_new_uids()
+    lab.drop_status()
+    faults.drop_lease(lab, LEASE)
+    for record in (each for kind in ("Cluster", "MachineSet", "Machine") for each in lab.all(kind)):
+        record.created = lab.wall()
+        lab.touch(record)
+    for machine in lab.machines():
+        machine.conditions = {name: replace(each, since=lab.wall()) for name, each in machine.conditions.items()}
+    lab.advance(10)
+    lab.rerun(600, until=lambda: len(lab.grants) > 1, **SOAKING)
+    assert lab.grants[1].at - available >= SOAK
+
+
+@pytest.mark.parametrize("pool", ["w", "cp"])
+def test_check_must_stay_healthy_after_a_hook_even_if_the_new_machines_status_is_briefly_stale(pool):
+    """The hook starts a rebuild, which the check notices after 50 s, within its `stableFor`."""
+    lab = Hooked(pool, hooks={"": {AFTER: ["purge"]}})
+    lab.latency, lab.seconds_of[AFTER] = 2, 100
+
+    def since_hook():
+        return lab.seconds - min((call.ended for call in lab.called(AFTER)), default=float("inf"))
+
+    def change_in_place():
+        machine = lab.machine(f"{pool}-4")
+        machine.generation += 1
+        lags.hold_back(lab, machine, 3)
+        lab.touch(machine)
+
+    lab.check(lambda: not 50 <= since_hook() < 400, stable_seconds=60)
+    lab.following(AFTER, lab.after, 30, change_in_place)
+    lab.run(900, until=lambda: len(lab.grants) > 1, **PATIENT)
+    assert lab.grants[1].at - lab.called(AFTER)[0].ended >= 400
