@@ -49,9 +49,9 @@ At the top level, it holds the settings for all clusters. Inside `canary` (soak 
 all pools.
 """
 ALL_POOLS = "all"
-"""The key for hooks that apply to every pool.
+"""The key that stands in for a pool name when hooks apply to every pool.
 
-It replaces a pool's name under `hooks` in the `siteValues` parameter (the per-cluster settings, as YAML).
+It is used under `hooks` in the `siteValues` parameter, which holds the per-cluster settings as YAML.
 """
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
@@ -124,10 +124,11 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 
 
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the run parameters, with each empty one set to this Cluster's default from the `siteValues` parameter.
+    """Return the run parameters, with each empty one set to this Cluster's default.
 
-    Argo's own parameter defaults cannot do this, because Argo passes a run's arguments to the entrypoint and the exit
-    handler even if they are empty.
+    The defaults of all Clusters come from the config file, and reach the pod in the parameter `siteValues`. Argo's own
+    parameter defaults would never take effect, because Argo passes a run's arguments to the entrypoint and exit handler
+    templates even if they are empty.
     """
     if not texts.get("siteValues"):
         return texts

@@ -338,9 +338,10 @@ class Parameters(BaseModel):
         return self.scope in (Scope.ALL, scope)
 
     def reads(self, scope: Scope) -> bool:
-        """Return whether this run reads the pools of `scope`.
+        """Return whether this run reads the pools of `scope` (the control plane or the workers).
 
-        An enforced run reads both, because permits depend on both.
+        In enforce mode a run always reads all pools, because granting a permit depends on the state of both the control
+        plane and the workers.
         """
         return self.enforce or self.covers(scope)
 
@@ -368,10 +369,10 @@ class BackstopParameters(BaseModel):
 
 
 class RoundParameters(BaseModel):
-    """The parameters of `python -m guards round`, the pod that represents one stage of a machine's replacement in the
-    Argo UI.
+    """The parameters of `python -m guards round`.
 
-    An invalid value raises `pydantic.ValidationError`.
+    That command runs in a pod that waits until one stage of a machine's replacement, such as the soak time, is over.
+    This makes the stage visible as a step in the Argo UI. An invalid value raises `pydantic.ValidationError`.
     """
 
     model_config = ConfigDict(
@@ -435,14 +436,14 @@ KNOBS = _knobs(Parameters)
 """The specifications of all run parameters, in the order of the WorkflowTemplate's arguments."""
 
 ASKED = tuple(knob for knob in KNOBS if not knob.own)
-"""The parameters that a user or the trigger may set: the arguments of the WorkflowTemplate."""
+"""The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
 
 BACKSTOP_KNOBS = _knobs(BackstopParameters)
 """The parameter specifications of the `backstop` command, the periodic resync."""
 
 ROUND_KNOBS = _knobs(RoundParameters)
-"""The parameters of `python -m guards round`.
+"""The parameter definitions of `python -m guards round`.
 
-That command runs in a pod that shows one stage of a machine's replacement in the Argo UI. Only the WorkflowTemplate
-calls it, so it has no flags.
+That command's pod displays one stage of a machine's replacement, such as the soak time, as a step in the Argo UI. The
+command has no flags, because only the WorkflowTemplate calls it.
 """

@@ -86,9 +86,9 @@ class Environment:
 
 POLL_AGAIN = timedelta(seconds=10)
 GATE_TRIES = 8
-"""Number of attempts, 5 s apart, to prove that the admission gate is enforcing.
+"""The number of attempts, 5 s apart, to confirm that the admission gate is enforcing.
 
-The API server can take 30 s to discover a policy's new parameter kind.
+After the RolloutPermit CRD is installed, the API server can take 30 s before the admission policy can use it.
 """
 UNLISTED = (
     "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
@@ -122,8 +122,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
     """Return the preflight result, or a failure if enforce mode is on but the admission gate is not rejecting requests.
 
-    The gate is tested even if preflight has already refused the rollout. That refusal's message assumes that the gate
-    blocks removals, and so does not tell the operator to pause the rollout.
+    The gate is tested even if preflight has already refused the rollout. An ordinary refusal relies on the gate to
+    block removals. If the gate does not work, the operator must be told to pause the rollout.
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
@@ -140,10 +140,11 @@ def run_workers(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_wait(environment: Environment, parameters: Parameters) -> Result:
-    """Run the `wait` step, which monitors the cluster without granting permits while the run waits, such as for an
+    """Run the `wait` step, which monitors the cluster and grants no permits while the run waits, such as for an
     approval.
 
-    Its decision `roll` restarts the step that requested the wait.
+    If the step ends with the decision `roll`, the Workflow continues the rollout by restarting the step that asked to
+    wait.
     """
     if not (parameters.enforce and parameters.workflow_uid):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
@@ -214,7 +215,10 @@ def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None
 
 
 def _recall(environment: Environment, parameters: Parameters) -> None:
-    """Log the earlier steps' timelines. A failure to read them does not affect the run's result."""
+    """Copy the earlier steps' logs, as stored in the Workflow, into this step's log.
+
+    A failure to read them does not affect the run's result.
+    """
     try:
         workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         environment.journal.recall(timelines.lines(workflow, parameters.workflow_uid))
@@ -298,9 +302,11 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
 
 
 def _has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
-    """Return whether the Cluster has a Lease, and raise Forbidden if `verbs` are not permitted on it.
+    """Return whether the run uses a Lease for this Cluster. A Cluster that is not in the config file is monitored
+    without one.
 
-    Call this once the Cluster is known to exist. A Cluster that is not in the config file is monitored without a Lease.
+    For any other Cluster, raise Forbidden if RBAC denies one of `verbs` on its Lease. Call this only once the Cluster
+    is known to exist.
     """
     missing = poller.reachable(lambda: missing_on_lease(environment.cluster, parameters, verbs))
     unlisted = bool(missing) and poller.reachable(lambda: is_unlisted(environment.cluster, parameters))
@@ -361,10 +367,10 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
 
 
 def _workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
-    """Read the granted approvals and other run state from this run's Argo Workflow.
+    """Read this run's Argo Workflow, and return the approvals that operators have given and the state of its steps.
 
-    The only record of an approval is a resumed Suspend node in the Workflow's status. Pods have no permission to write
-    that status.
+    An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
+    pods have no permission to write that status.
     """
     if not (parameters.enforce and parameters.workflow_uid):
         return WorkflowState()
@@ -390,7 +396,11 @@ def _stored_result(environment: Environment, parameters: Parameters, step: str, 
 
 
 def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> "Remediator":
-    """Check the delete permission if needed and create the Remediator. Steps that only monitor never import it."""
+    """Create the Remediator, which reboots or deletes stuck machines.
+
+    If the run may delete Machines, first check that it has the RBAC permission to do so. The class is imported here, so
+    that steps that only monitor never load it.
+    """
     from guards.runner.remediator import Remediator
 
     assert environment.talos is not None
@@ -415,8 +425,9 @@ def _may_do(parameters: Parameters, only_watches: str | None) -> str:
 
 
 def _why_it_only_watches(environment: Environment, parameters: Parameters) -> str | None:
-    """Return why this step will never reboot or delete machines, or None if it may do so given a valid Talos
-    credential.
+    """Return the reason why remediation (rebooting or deleting stuck machines) is off for this step.
+
+    Return None if it is on, although it then still needs a valid Talos credential.
     """
     if parameters.max_remediations == 0:
         return "maxRemediations is 0"

@@ -34,7 +34,7 @@ def test_machine_that_becomes_ready_despite_an_injected_hang_is_reported_as_a_te
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_hung_machine_that_recovers_by_reboot_or_by_hand_is_not_reported_as_a_broken_test_cluster(
+def test_harness_does_not_blame_the_test_cluster_if_a_hung_machine_recovers_by_reboot_or_by_hand(
     notes: dict[str, str],
 ) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
@@ -42,7 +42,7 @@ def test_hung_machine_that_recovers_by_reboot_or_by_hand_is_not_reported_as_a_br
     assert "new" in seen.first_ready
 
 
-def test_machine_that_becomes_ready_although_it_was_set_up_to_fail_is_a_fault_of_the_test_cluster() -> None:
+def test_harness_blames_the_test_cluster_if_a_machine_that_was_meant_to_hang_becomes_ready() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})
@@ -54,7 +54,7 @@ def test_cluster_test_is_tried_three_times_with_warnings_if_its_environment_fail
     assert len(told) == 2
 
 
-def test_cluster_scenario_that_fails_an_assertion_is_not_retried() -> None:
+def test_harness_does_not_retry_a_cluster_test_that_fails_an_assertion() -> None:
     tries = []
 
     def wrong() -> None:

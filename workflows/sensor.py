@@ -1,8 +1,10 @@
-"""The Argo Events trigger, which starts exactly one Workflow for each control-plane generation.
+"""The Argo Events trigger, which starts exactly one Workflow for each `metadata.generation` of a control plane.
 
-The EventSource also reports additions: after a restart, Argo Events replays every object as added, and changes made in
-between would otherwise be lost. Duplicate events are harmless. The Workflow's name contains the control plane's UID and
-generation, so a second create fails with AlreadyExists.
+The EventSource reports ADD events as well as updates. After a restart, Argo Events replays every object as added, and
+that is the only way to learn of changes made while it was down.
+
+Duplicate events are harmless. The Workflow's name contains the control plane's UID and generation, so a second create
+fails with AlreadyExists.
 """
 
 import os
@@ -229,9 +231,10 @@ def _fills(event: str, adapter: Adapter) -> list[events.Fill]:
 
 
 def _written(event: str, template: str, *path: str) -> events.Fill:
-    """Return a trigger parameter that writes a Go template's result to `path`.
+    """Return an Argo Events trigger parameter that evaluates a Go template and stores the result in the field at
+    `path`.
 
-    Dots in keys are escaped, because they separate path segments.
+    A dot within a key is escaped, because Argo Events would read it as a path separator.
     """
     dest = ".".join(key.replace(".", r"\.") for key in path)
     return events.Fill(src=events.Origin(dependency_name=event, data_template=template), dest=dest)

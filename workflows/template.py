@@ -192,9 +192,11 @@ def _workflow_template(site: Site) -> WorkflowTemplate:
 def _argument(knob: ParameterSpec, site: Site) -> Parameter:
     """Return one argument of the WorkflowTemplate.
 
-    Every argument needs `value` or `valueFrom`, or else `argo lint` and Argo Server reject the template's `onExit`. A
-    required argument therefore gets a `valueFrom` that names a nonexistent ConfigMap. A submitted value overrides it.
-    Without a submitted value, the run does not start.
+    A required argument has no default. But if an argument has neither `value` nor `valueFrom`, `argo lint` and Argo
+    Server reject the template's `onExit`.
+
+    So a required argument gets a `valueFrom` that names a nonexistent ConfigMap. A value given at submission overrides
+    it. If none is given, the run does not start.
     """
     value, meaning, choices = default_of(site, knob), knob.help, knob.choices
     if differs(site, knob):

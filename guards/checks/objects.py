@@ -48,7 +48,10 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespa
 
 
 def _empty(check: ObjectCheck, client: Client, namespace: str) -> Outcome:
-    """Return the outcome of a check that selects no objects, failing it if its namespace does not exist."""
+    """Return the outcome of a health check that matches no objects.
+
+    The check passes only if it sets `allowEmpty` and its namespace exists.
+    """
     labels = f" with labels {check.selector}" if check.selector else ""
     seen = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
     if not check.allow_empty:

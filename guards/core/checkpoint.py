@@ -14,9 +14,10 @@ LONGEST_GAP = timedelta(minutes=5)
 The restart is measured from the old pod's last Lease renewal to the new pod's first poll.
 """
 SHARPEST = timedelta(seconds=30)
-"""The most by which a new pod's clock may be behind the Lease renewal time that the run's previous pod wrote.
+"""The tolerance for clock differences between a restarted pod and the previous pod of the run.
 
-If it is further behind, the two clocks are assumed to disagree.
+If the previous pod's last Lease renewal lies further than this in the new pod's future, the two clocks are assumed to
+disagree.
 """
 UNANSWERED = timedelta(days=14)
 """The assumed length of a suspension that has no end time, because it waits for an operator.
@@ -26,9 +27,10 @@ For this long, the CapiRolloutHeld alert treats the suspended run as active.
 
 
 def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
-    """Return the state to keep across a suspension: the run's identity and counters.
+    """Return the part of the run state that is kept while the Workflow is suspended, such as the start time and
+    counters.
 
-    The next pod evaluates the machines from scratch.
+    The pod that starts after the suspension evaluates the machines from scratch.
     """
     kept = (
         "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
@@ -40,9 +42,9 @@ def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
 
 
 def handed_back(memory: RunState, now: datetime) -> RunState:
-    """Return the run state that the `wait` step saves when it exits.
+    """Return the run state to save when the `wait` step, which monitors the cluster while the run waits, exits.
 
-    The run's next pod restores it. That pod may be a retry of the `wait` step.
+    The run's next pod restores this state, even if that pod is a retry of the `wait` step.
     """
     kept = suspended(memory, Wait("next", "", until=now), now)
     return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
@@ -51,7 +53,7 @@ def handed_back(memory: RunState, now: datetime) -> RunState:
 def lasting_part(memory: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
-    Per-machine progress (`milestones`) is kept only for machines that are starting, deleting or down.
+    The lifecycle stage that each machine has reached is kept only for machines that are starting, deleting or down.
     """
     kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(RunState) if one.metadata["lasting"]}
     on_the_way = {
@@ -70,11 +72,11 @@ def same(one: RunState, other: RunState) -> bool:
 
 
 def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
-    """Return the saved run state for a new pod, with its timers adjusted for the time in which no pod was polling.
+    """Return the saved run state for a new pod, so that its timers count at most LONGEST_GAP of the time without a pod.
 
-    That gap begins at the previous pod's last Lease renewal. It can be very long or negative, because the API server's
-    clock may have been changed. Only the part between zero and LONGEST_GAP counts, and all timestamps are shifted by
-    the rest.
+    The time without a pod is measured from the previous pod's last Lease renewal. It can be very long or negative if
+    the API server's clock was changed. The saved timestamps are shifted so that between zero and LONGEST_GAP has
+    passed.
 
     After such an implausible gap, object ages and the timers for unreachable machines also restart.
     """

@@ -27,8 +27,8 @@ class State(StrEnum):
 class Started:
     """The event that marks the first poll of a step, or of a retry of that step.
 
-    That poll also records an event for each machine that is not Ready. A machine without such an event was therefore
-    Ready or already gone.
+    The same poll records a separate event for each machine that is not Ready. So if a machine has no event at that
+    poll, it was Ready or already deleted.
     """
 
     type: ClassVar[str] = "start"
@@ -49,15 +49,18 @@ class MachineChanged:
     created: datetime | None = None
     """The Machine's creation time.
 
-    This field and `ready` are both set in the event for a new Machine that is first seen Ready, because the Machine's
-    earlier events may be lost.
+    The event that first reports a new Machine as Ready includes both this time and `ready`. Both times are then known
+    even if the Machine's earlier events were lost.
     """
     ready: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """An event with the reason why a Machine is unavailable. It applies until the state or the reason changes."""
+    """An entry in the run's event log that gives the reason why a Machine is unavailable.
+
+    The reason applies until a later entry changes the Machine's state or gives another reason.
+    """
 
     type: ClassVar[str] = "waiting"
     at: datetime
@@ -136,9 +139,15 @@ class Ended:
     message: str
     commands: tuple[str, ...] = ()
     rule: str = ""
-    """The ID of the last rule that the message cites."""
+    """The ID of the rule that the step's final status message cites, such as `G2`.
+
+    If it cites several, this is the last one.
+    """
     replaced: int | None = None
-    """The number of machines replaced in the run so far. None if this attempt never monitored a rollout."""
+    """The number of machines replaced in the run so far.
+
+    None if the step's pod ended before it began to monitor the rollout.
+    """
     updated: int | None = None
     """The number of machines updated in place in the run so far. None if there are none."""
 

@@ -68,8 +68,7 @@ class Inventory:
     hosts: tuple[Host, ...]
     waiting: tuple[Claim, ...]
     templates: Mapping[str, Template]
-    """For each of this provider's pools that has machines to replace: which hosts its infrastructure template cannot
-    use.
+    """The hosts that each pool's infrastructure template cannot use, keyed by the pool's `Kind name`.
 
-    The key is the pool's `Kind name`.
+    Only this provider's pools that have machines to replace are included.
     """

@@ -32,7 +32,9 @@ class State(StrEnum):
     PROVEN = "proven"
     """The effect is confirmed by a new boot time, a deletionTimestamp or the Machine's disappearance."""
     NOT_BACK = "not come back"
-    """The machine has been unreachable for `stuckAfter` since its reboot."""
+    """The machine was rebooted, but then stayed unreachable for long enough to count as stuck again (the run parameter
+    `stuckAfter`).
+    """
     UNPROVEN = "unproven"
     """The reboot or delete had no visible effect within the time allowed to confirm it. It is not repeated."""
     REFUSED = "refused"
@@ -41,9 +43,9 @@ class State(StrEnum):
 
 REFUSALS = 3
 REFUSED_AGAIN_AFTER = timedelta(minutes=10)
-"""The delay before retrying a reboot that Talos refused, until it has refused REFUSALS times.
+"""The delay before retrying a reboot that Talos refused.
 
-No other action is retried.
+The run gives up once the number of refusals reaches `REFUSALS`. No other remediation action is retried.
 """
 
 OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
@@ -63,7 +65,7 @@ class RemediationRecord:
     pool: str
     """The UID of the machine's pool."""
     generation: int
-    """The pool's `metadata.generation` when this record was created, just before the reboot or delete."""
+    """The `metadata.generation` that the machine's pool had just before the machine was rebooted or deleted."""
     state: State
     boot_time: int = 0
     """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
@@ -102,12 +104,12 @@ class LastRun:
     sentence: str
     at: datetime
     earlier: "LastRun | None" = None
-    """The result of an older run whose failure is still unresolved.
+    """The result of an older run that failed, if that failure is still unresolved.
 
-    It is kept because the failed run covered a pool that the latest run did not supervise.
+    The latest run does not resolve the failure if it did not supervise all the pools that the failed run did.
     """
     commands: tuple[str, ...] = ()
-    """Shell commands that pause the rollout. They are stored separately from the status message in `sentence`."""
+    """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,18 +138,22 @@ class LeaseState:
     progress_run: str = ""
     """The UID of the Workflow whose run state is saved in the `progress` field."""
     progress_step: str = ""
-    """The name of the Workflow step that stored the run state in `progress`. Each step has its own timers."""
+    """The name of the Workflow step, such as `workers`, that saved the run state in the `progress` field.
+
+    Each step has its own timers, so a pod that loads the state must know whether it runs the same step.
+    """
     progress: RunState | None = None
     paces: Mapping[str, Pace] = field(default_factory=dict)
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
 
 
 def with_history(memory: RunState, ledger: LeaseState) -> RunState:
-    """Return the run state, extended with data that earlier runs left in the Lease.
+    """Return the run state, extended with what earlier runs left in the Lease.
 
-    That data is how long each pool's replacements took, and which pools still have a soak time or checks pending from
-    an older release. If a pool has no measured durations, use the typical one (`Pace`), which is all that watch mode
-    stores.
+    This adds how long each pool's replacements took. Runs in watch mode store only a typical duration, which is used if
+    there are no individual measurements.
+
+    It also adds the pools whose soak time or health checks were unfinished when an older version of this tool last ran.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -156,10 +162,10 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the latest failed run that covered a pool outside the current run's `pools` (UIDs), or None.
+    """Return the latest failed run whose failure the current run cannot resolve, or None.
 
-    The current run cannot resolve that failure, so it is kept as `LastRun.earlier`. `last` is the result stored in the
-    Lease, which may be the current run's own.
+    That is a run that involved a pool outside `pools`, the UIDs of the current run's pools. Its result is kept in
+    `LastRun.earlier`. `last` is the result stored in the Lease, which may be the current run's own.
     """
     if last is None or last.run == run:
         return last.earlier if last else None
@@ -234,11 +240,11 @@ def spent(ledger: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ..
 
 
 def pruned(ledger: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
-    """Return the Lease state without obsolete remediation actions.
+    """Return the Lease state without the records of reboots and deletes that are no longer needed.
 
-    An action is obsolete if its machine is gone and it no longer counts against the remediation budget. `gone` holds
-    the UIDs of machines that were absent in several consecutive polls, because a single absence may only mean that a
-    label was edited.
+    A record is dropped once its machine is gone and it no longer counts against the remediation budget. `gone` holds
+    the UIDs of machines that were absent in several polls in a row. One absence is not enough, because it may only mean
+    that a label was edited.
     """
     since = snapshot.taken_at - BUDGET_PERIOD
     counted = spent(ledger, snapshot)

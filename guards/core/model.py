@@ -119,10 +119,10 @@ class Machine(MachineFacts):
     ready_reason: str
     ready_since: datetime | None
     stale: bool
-    """Whether the Ready status is out of date, so that the last known value may still hold.
+    """Whether the Machine's Ready condition is out of date, so that its last known value may still be right.
 
-    Either Ready is Unknown only because Cluster API cannot inspect the Node (ConnectionDown, InternalError,
-    InspectionFailed), or the object's status is older than its spec.
+    This happens in two cases. In the first, Ready is Unknown only because Cluster API cannot inspect the Node
+    (ConnectionDown, InternalError, InspectionFailed). In the second, the Machine's status is older than its spec.
     """
     unread: bool
     """Whether the Machine has a Node but only old-format conditions, so that its state is unknown.
@@ -151,7 +151,9 @@ class MachineSet:
     replicas: int
     outdated: bool
     moves: bool = False
-    """Whether the set shrinks by moving Machines to the current set, which updates them in place."""
+    """Whether this MachineSet scales down by moving its Machines to the up-to-date MachineSet, which updates them in
+    place.
+    """
     ready: int | None = None
     """The MachineSet's `status.readyReplicas`."""
 
@@ -284,7 +286,10 @@ class Topology:
     following: frozenset[str]
     """The names of the MachineDeployments in `spec.topology` whose upgrade is not deferred."""
     unapplied: str
-    """The reason why the pools may not reflect the topology yet, regardless of their versions. Empty if they do."""
+    """The reason why Cluster API may not have applied the Cluster's current `spec.topology` to the pools yet.
+
+    Empty if it has been applied. The pools' Kubernetes versions are not considered.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -359,7 +364,10 @@ class Snapshot(Facts):
     restored: str = ""
     """The evidence that the management cluster was restored from a backup during the run. Empty if there is none."""
     gate: Gate | None = None
-    """The RolloutPermit, read before everything else; None in watch mode."""
+    """The Cluster's RolloutPermit, or None in watch mode.
+
+    It is read before all other objects, so that they already show the effect of any permit that it no longer lists.
+    """
     unsupported_control_plane: str = ""
     """The error message if the Cluster's control-plane kind is unsupported. Empty otherwise."""
     wrong_provider: str = ""

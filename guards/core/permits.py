@@ -27,15 +27,18 @@ class Permit:
     The permitted scale-down increments the generation, so the permit cannot be used twice.
     """
     floor: int | None = None
-    """MachineSet only: the lowest `spec.replicas` that the write may set."""
+    """The lowest `spec.replicas` to which this permit lets the MachineSet be scaled down.
+
+    None in a permit for a Machine.
+    """
     granted_at: datetime | None = field(default=None, compare=False)
     revoked_at: datetime | None = field(default=None, compare=False)
     ready: int | None = None
-    """The number of Ready replicas that the MachineSet must have for this permit to be valid. None for a Machine's
-    permit.
+    """The number of Ready replicas that the MachineSet must have for this permit to be valid. None if the permit is for
+    a single Machine.
 
-    A different number means that a machine has failed or recovered. The controller might then remove a machine other
-    than the intended one.
+    If the number has changed, a machine has failed or recovered since the permit was granted. The scale-down might then
+    remove a different machine than intended.
     """
 
     def __str__(self) -> str:
@@ -44,8 +47,9 @@ class Permit:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """An operator's permission to bypass the gate, for one Machine, one MachineSet write, one pool or the whole
-    Cluster.
+    """An operator's permission for Cluster API to remove machines without a permit.
+
+    It covers one Machine, one scale-down of a MachineSet, one pool or the whole Cluster.
     """
 
     kind: str

@@ -37,11 +37,14 @@ class Poll(Facts):
 
     @cached_property
     def scopes(self) -> tuple[Scope, ...]:
-        """Return the scopes that this run covers, in rollout order."""
+        """Return the parts of the cluster that this run rolls out, in order: the control plane, the
+        workers, or both.
+        """
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
-        """Return the scopes of this run in rollout order (control plane, then workers), ending with `scope`.
+        """Return the parts of the cluster that this run rolls out, up to and including `scope`. The control plane comes
+        before the workers.
 
         The workers depend on the control plane, because MachineSets wait until it is stable.
         """
@@ -53,7 +56,7 @@ class Poll(Facts):
 
     @cached_property
     def pools(self) -> tuple[Pool, ...]:
-        """Return the pools that this run covers, in scope order."""
+        """Return the pools that this run covers: the control plane first, then the worker pools."""
         return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_of(scope))
 
     @cached_property
@@ -76,8 +79,8 @@ class Poll(Facts):
         """Return the MachineDeployments that the run skips for now, because they are paused or have an unsupported
         strategy.
 
-        If such a pool still has work left when no other pool can make progress, it is no longer skipped and blocks the
-        run.
+        Such a pool is skipped only while it has nothing to roll out, or while another pool can make progress. After
+        that, it blocks the run.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
@@ -87,17 +90,18 @@ class Poll(Facts):
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
-        """Return the paused objects that block the run.
+        """Return the paused objects that keep the run from continuing.
 
-        A paused worker pool does not block it while another pool can roll out, or while it has nothing to roll out
-        itself.
+        A paused worker pool is left out if it has nothing to roll out, or as long as another pool can still roll out.
         """
         aside = {what for pool in self.parked for what in pool.paused}
         aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
         return tuple(what for what in self.paused if what not in aside)
 
     def progress_timeout(self, scope: Scope) -> timedelta:
-        """Return how long a scope may go without progress."""
+        """Return how long the rollout of the control plane or the workers (`scope`) may go without progress before it
+        times out.
+        """
         asked = self.parameters
         return asked.control_plane_timeout if scope is Scope.CONTROL_PLANE else asked.workers_timeout
 
@@ -125,10 +129,10 @@ def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def allowed(poll: Poll, *scopes: Scope) -> int:
-    """Return how many machines may be down at once in the control plane, the workers or both.
+    """Return how many machines may be down at once in `scopes`: the control plane, the workers or both.
 
-    The limit is `maxConcurrentUnavailable`. For the control plane alone it is capped at what etcd tolerates, because
-    values above 1 are meant for workers.
+    This is the parameter `maxConcurrentUnavailable`, whose values above 1 are meant for workers. For the control plane
+    alone, the result is therefore capped at the number of members that etcd can lose.
     """
     limit = poll.parameters.max_concurrent_unavailable
     if scopes != (Scope.CONTROL_PLANE,):
@@ -188,10 +192,11 @@ def updated_at(machine: Machine) -> datetime | None:
 
 
 def is_settling(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is still settling after an in-place update.
+    """Return whether the machine has finished an in-place update but is not yet considered stable.
 
-    It has settled once it runs its new version and has been Ready for AFTER_UPDATE. A change of Ready more than a
-    progress timeout after the update is not attributed to the update.
+    It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). If its Ready condition changes
+    long after the update (later than the rollout's progress timeout), that change is treated as unrelated to the
+    update.
     """
     if (ended := updated_at(machine)) is None:
         return False
@@ -203,7 +208,10 @@ def is_settling(machine: Machine, poll: Poll) -> bool:
 
 
 def is_in_update(machine: Machine, poll: Poll) -> bool:
-    """Return whether an in-place update of the machine is running or has not settled."""
+    """Return whether the machine is being updated in place, or has not yet recovered from such an update.
+
+    It has recovered once it runs its new version and has been Ready for AFTER_UPDATE.
+    """
     return bool(machine.updating) or is_settling(machine, poll)
 
 
@@ -229,7 +237,7 @@ def _available(snapshot: Snapshot) -> frozenset[str]:
 
 
 def others(snapshot: Snapshot) -> tuple[Machine, ...]:
-    """Return the machines that are not available at this poll."""
+    """Return the snapshot's unavailable machines."""
     return snapshot.once(_others)
 
 

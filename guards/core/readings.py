@@ -1,4 +1,7 @@
-"""A health check's latest result, and since when it has passed. All times use the step's clock."""
+"""A health check's latest result, and how long it has been passing.
+
+All times are on the step pod's own monotonic clock.
+"""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -15,7 +18,7 @@ The value is long enough for two evaluations that both time out, plus the INTERV
 @dataclass(frozen=True, slots=True)
 class Reading:
     started_at: datetime
-    """The time at which the evaluation began. The result is at least this recent."""
+    """The time at which the latest evaluation of the health check began. Its result is no older than this."""
     seen: str
     passing_since: datetime | None = None
     """The time since which the health check has passed without interruption. None if its latest evaluation did not
@@ -36,9 +39,10 @@ class Reading:
 
 
 def after(before: Reading | None, new: Reading, passed: bool, now: datetime, server_ahead: timedelta) -> Reading:
-    """Return the health check result `new`, with the time since which the check has been passing filled in.
+    """Return the health check result `new`, with `passing_since` filled in if the check passed.
 
-    That time is copied from the previous result, `before`, if both results passed and `before` has not expired.
+    If the previous result, `before`, also passed and has not expired, its `passing_since` is kept. Otherwise the check
+    has been passing only since `now`.
     """
     if not passed:
         return replace(new, passed=before.passed if before else None)

@@ -39,27 +39,26 @@ class Replacement:
     """
 
     name: str
-    """The record's name: that of the original Machine that is being replaced.
+    """The name of this record, which is normally the name of the old Machine that is being replaced.
 
-    If that is unknown, it is the name of the new Machine, or a placeholder for the replica.
+    If the old Machine is unknown, the new Machine's name is used, or else a placeholder name.
     """
     pool: str
-    """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
+    """The machine's pool, as `control-plane` or `workers/NAME`."""
     cause: Cause
     opened_at: datetime
     departed: str = ""
     """The name of the Machine that was removed, or empty if unknown.
 
-    If the new Machine is also removed before the replacement finishes, the record is reused and this field names that
-    Machine.
+    If its replacement Machine is removed too before this record is complete, the field changes to that Machine's name.
     """
     departed_at: datetime | None = None
     """The time at which the old Machine's removal began. None while its permit is unused."""
     gone_at: datetime | None = None
-    """When the departed Machine was first seen to be gone."""
+    """The time at which a poll first found that the old Machine no longer exists."""
     successor: str = ""
     in_place: bool = False
-    """Whether the successor is a Machine that was updated in place."""
+    """Whether the Machine was updated in place, so that no new Machine was created for it."""
     scale_down: bool = False
     """Whether the old Machine was removed by a scale-down, so that no new Machine replaces it."""
     was_ready: bool = False
@@ -78,9 +77,9 @@ class Replacement:
     The soak time and the health checks' `stableFor` periods start then. None while it is missing or unavailable.
     """
     permitted: Departure | None = None
-    """The input for the `afterMachine` hooks, saved between granting a Machine's permit and the start of its removal.
+    """The details of the Machine that has a permit but whose removal has not begun, saved for its `afterMachine` hooks.
 
-    None if no removal is in that stage, or if there is no such hook.
+    None if there is no such Machine, or if no `afterMachine` hook is configured.
     """
     pending: tuple[Departure, ...] = ()
     """The removed Machines whose `afterMachine` hooks have yet to succeed."""

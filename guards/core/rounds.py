@@ -1,7 +1,7 @@
-"""Data types for rounds. A round is the group of Workflow steps that shows one machine's replacement and runs its
-hooks.
+"""Data types for rounds. A round is the Argo steps that run one machine's hooks and display its progress in the UI.
 
-The `control-plane` or `workers` step writes the rounds to the Lease, and reads their state from the Argo Workflow.
+The step that supervises the rollout (`control-plane` or `workers`) writes the list of rounds to the Lease. It then
+reads from the Workflow how far their Argo steps have come.
 """
 
 from collections.abc import Mapping
@@ -14,9 +14,11 @@ from guards.shared.stages import Stage
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One machine's replacement as shown in the Argo Workflow, from the machine's selection to completion.
+    """The progress of one machine's replacement, which drives the Argo steps that run its hooks and display it in the
+    UI.
 
-    It passes through stages such as `prepare`, `replace` and `soak`, and never returns to an earlier one.
+    It begins when the machine is selected and ends when the replacement is complete. It passes through stages such as
+    `prepare`, `replace` and `soak`, and never returns to an earlier one.
     """
 
     number: int
@@ -25,24 +27,28 @@ class Round:
     """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
     stage: Stage
     since: datetime | None = None
-    """The time at which the current stage of the machine's replacement began, by the API server's clock.
+    """The time when the machine's replacement entered its current stage, such as the soak, by the API server's clock.
 
-    None after the last stage, when the fields `stages` and `calls` are emptied too.
+    After the last stage, this field is set to None, and the fields `stages` and `calls` are emptied.
     """
     record: str = ""
-    """The name of the machine's replacement record in the RolloutPermit. Empty until its removal has begun."""
+    """The name under which the RolloutPermit records this machine's replacement.
+
+    Empty until the machine's removal has begun.
+    """
     stages: tuple[Stage, ...] = ()
-    """The optional stages of the replacement, such as soak or checks, that appear as separate Argo Workflow nodes."""
+    """The optional stages of this machine's replacement, such as the soak time or health checks, that the Argo UI shows
+    as steps of their own.
+    """
     calls: Mapping[Phase, str] = field(default_factory=dict)
     """The hooks to run now for this machine, keyed by hook phase such as `beforeMachine`.
 
     Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
     abandoned: str = ""
-    """The reason why the Workflow steps for this machine were ended before its replacement was complete. Empty if they
-    were not.
+    """The reason why the Argo UI stopped showing this machine's replacement before it was complete. Empty otherwise.
 
-    For example, a different machine must now be replaced first.
+    One such reason is that a different machine must now be replaced first.
     """
 
     @property
@@ -64,25 +70,24 @@ class HookRun:
 
 @dataclass(frozen=True, slots=True)
 class Display:
-    """The state of the per-machine steps (rounds) and their hooks, as read from the run's Argo Workflow."""
+    """The state of the Argo steps that run each machine's hooks and display its progress in the Argo UI, as read from
+    the run's Workflow.
+    """
 
     active: bool = False
-    """Whether the Workflow is running the steps that show each machine's replacement and call its hooks.
+    """Whether the Workflow is running the Argo steps that call each machine's hooks and display its progress in the UI.
 
-    They run alongside the `control-plane` or `workers` step. Hooks cannot run without them.
+    They run in parallel with the `control-plane` or `workers` step. If this is False, no hook can run.
     """
     shown: int = 0
-    """The number of the latest machine replacement that the Argo Workflow shows as steps.
-
-    Replacements are numbered in order.
-    """
+    """The sequence number of the latest machine replacement for which the Workflow has created Argo steps."""
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
-    """The sequence numbers of the machine replacements that the Argo Workflow shows as failed.
+    """The sequence numbers of the machine replacements whose Argo steps have failed.
 
-    No further hooks run for them.
+    No further hooks run for those machines.
     """
     templates: frozenset[str] = frozenset()
-    """The names of the Workflow's templates; empty if unknown."""
+    """The names of the Argo templates that the running Workflow contains. Empty if they are unknown."""
     full: bool = False
     """Whether the Workflow object is too large to add steps for further machine replacements."""

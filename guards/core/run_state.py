@@ -17,10 +17,10 @@ from guards.parameters import Scope
 
 
 def lasting(*, moves: bool = False, server_time: bool = False, **details: Any) -> Any:
-    """Declare a field that is persisted across pods.
+    """Declare a field of the run state that is saved, so that the run's next pod can read it.
 
-    `moves`: the field changes at every poll, so a change alone does not trigger a write. `server_time`: its timestamps
-    use the API server's clock instead of the pod's.
+    Set `moves` if the field changes at every poll. A change to it alone then does not cause the state to be saved. Set
+    `server_time` if its timestamps use the API server's clock instead of the pod's.
     """
     return field(metadata={"lasting": True, "moves": moves, "server_time": server_time}, **details)
 
@@ -79,20 +79,22 @@ class Milestone:
 
 @dataclass(frozen=True, slots=True)
 class Handover:
-    """An overlap in the control plane: one machine is deleting while the replacement of the previous one is still
-    starting. Budget rule G3 tolerates this for a limited time.
+    """A period in which two control-plane machines are unavailable: a new one is still starting, and the next old one
+    is already deleting.
+
+    Rule G3 lets this exceed the unavailability budget for a limited time.
     """
 
     deleting: str
     """The UID of the deleting Machine."""
     starting: str
     since: datetime
-    """The time at which the deletion began, on the pod's clock."""
+    """The time at which the deletion of the Machine in `deleting` began, on the pod's clock."""
     inferred: bool = False
-    """True if the run did not see one machine deleting while another was starting, but inferred it from stale
-    conditions during an outage.
+    """True if the run only inferred that one control-plane machine was deleting while another was starting.
 
-    The field `deleting` is then empty if the deleted machine was already gone.
+    During a workload API outage, the run cannot see this overlap and relies on stale conditions. In that case
+    `deleting` is empty if the deleted machine was already gone.
     """
 
 
@@ -115,7 +117,7 @@ class Attempts:
     created: int = 0
     """The number of new machines created since the pool's rollout last made progress.
 
-    Machines that were still starting at that moment count too.
+    It includes the machines that had been created but were still starting at the time of that progress.
     """
     updates: int = 0
     """How many polls have seen an in-place update start or end. Reset whenever the pool's rollout advances."""
@@ -154,9 +156,9 @@ class WorkflowState:
     has_slot: bool = False
     """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
     display: Display = field(default_factory=Display)
-    """The state of the Workflow steps that show each machine's replacement, and the results of their hooks.
+    """The status and hook results of the Argo steps that run each machine's hooks and display its progress in the UI.
 
-    It is read again while the run waits for a permit or a hook.
+    This field is reread from the Workflow while the run waits for a permit or a hook.
     """
 
 
@@ -178,13 +180,15 @@ class RunState:
 
     # the API server's clock (guards.core.rollout.tracking.clock_skew)
     server_ahead: timedelta | None = passing(default=None)
-    """How far the API server's clock was ahead of the pod's at the first poll or, if it has jumped,
-    at its last jump.
+    """How far the API server's clock is ahead of the pod's, as a baseline for detecting clock jumps.
+
+    It is measured at the first poll, and again after each jump.
     """
     ages_since: datetime | None = lasting(default=None)
     """The time at which the API server's clock last jumped.
 
-    No server timestamp counts as older than this, so that a jump does not make objects look old.
+    The age of any object's timestamp is capped at the time elapsed since then. Otherwise a jump forward would make
+    objects look older than they are.
     """
     jumping_since: datetime | None = lasting(default=None)
     calm: Streak | None = passing(default=None)
@@ -197,14 +201,17 @@ class RunState:
     seen: Mapping[str, bool] = passing(default_factory=dict)
     """The last non-stale Ready status of each machine, by UID."""
     stale_since: Mapping[str, datetime] = passing(default_factory=dict)
-    """The time since which each machine's status has been continuously stale, by UID."""
+    """For each machine whose status is currently stale, the time at which it became stale. Keyed by Machine UID."""
     unavailable: frozenset[str] = lasting(default=frozenset())
     """The UIDs of the machines that were unavailable when their status was last known."""
     good_at: datetime | None = lasting(moves=True, server_time=True, default=None)
-    """The time of the last poll at which the workload cluster's API had no outage, on the API server's clock."""
+    """The time of the most recent poll that found no outage of the workload cluster's API.
+
+    It is measured on the clock of the management cluster's API server.
+    """
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """Since when, and for how many polls in a row, the workload cluster has been reachable again after an outage.
+    """The start time and the number of the consecutive polls that have reached the workload cluster after an outage.
 
     Kept until the outage counts as over.
     """
@@ -224,7 +231,7 @@ class RunState:
     silent_since: Mapping[str, datetime] = lasting(default_factory=dict)
     """The time since which each machine has failed to answer every Talos API query, by Machine UID."""
     asked_at: datetime | None = passing(default=None)
-    """The time of the latest round of Talos API queries."""
+    """The time at which the run last queried the machines through the Talos API."""
     updated: frozenset[Scope] = lasting(default=frozenset())
     """The scopes (control plane, workers) in which this run has seen an in-place update of a machine."""
     update_seen_at: datetime | None = lasting(server_time=True, default=None)
@@ -237,7 +244,9 @@ class RunState:
 
     # deliberate waits (guards.core.rollout.rules.waiting)
     waits: tuple[Wait, ...] = lasting(moves=True, server_time=True, default=())
-    """The intentional delays, such as soak time, health checks or approval, pending at the latest poll."""
+    """The intentional delays that the run was waiting for at the latest poll, such as a soak time, a health check or an
+    approval.
+    """
     waiting_since: datetime | None = lasting(default=None)
     """The time at which the step began to wait only for intentional delays, such as soak time or approval.
 
@@ -254,31 +263,37 @@ class RunState:
     That version did not record individual replacements, so only the pool is known.
     """
     held_since: datetime | None = lasting(server_time=True, default=None)
-    """The time since which the run has been blocked by something that may need an operator.
-
-    See guards.core.rollout.tracking.attention.
+    """The time when the run began to wait for something that may need an operator, such as an approval or a failing
+    health check. None if it is not waiting for such a thing.
     """
     stable_at: datetime | None = passing(default=None)
-    """The time at which the health checks will have passed for `stableFor`, as first predicted, on the API server's
-    clock.
+    """The first estimate of when the health checks will have passed for their whole `stableFor` period, on the API
+    server's clock.
 
-    If a new prediction is later than this, the `stableFor` period has restarted.
+    If a new estimate is later than this one, the period has restarted.
     """
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
-    """For each health check with `skipForRepair`, the start and end of the latest period in which it kept passing."""
+    """For each health check, the start and end of the latest period in which it passed without interruption.
+
+    It is kept only for checks with `skipForRepair`, which lets a broken machine be replaced if the check passed until
+    that machine failed.
+    """
     suspensions: int = lasting(default=0)
     suspended_until: datetime | None = lasting(server_time=True, default=None)
-    """The time at which a suspended run's next pod is due. None if the run is not suspended."""
-    suspended_approval: str = lasting(default="")
-    """The ID of the Argo node that awaits approval, if a user has also suspended the whole Workflow. Otherwise empty.
+    """The time at which the suspended run is expected to resume and start its next pod.
 
-    Resuming the Workflow then completes that node, which must not count as an approval. See
+    None if the run is not suspended.
+    """
+    suspended_approval: str = lasting(default="")
+    """The ID of the Argo node that was waiting for approval when a user suspended the whole Workflow. Otherwise empty.
+
+    `argo resume` also completes that node. The ID is kept so that this is not mistaken for an approval. See
     guards.core.rollout.standby.
     """
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
-    """For each new Machine that has never been Ready, the time of the last poll that confirmed this.
+    """The new Machines that have never been Ready, each with the time of the last poll that confirmed this.
 
-    See guards.core.gate.tracking.
+    Such a machine holds no data. `guards.core.gate.tracking` maintains this field.
     """
     control_plane_size: int = lasting(default=0)
     """The largest number of machines seen in a control plane whose kind this tool does not support.
@@ -300,14 +315,17 @@ class RunState:
     # rounds (guards.core.rollout.agenda)
     rounds: tuple[Round, ...] = lasting(server_time=True, default=())
     rounds_ended: bool = lasting(default=False)
-    """Whether the Workflow should stop adding a group of steps for each replaced machine.
+    """True once the `control-plane` or `workers` step is about to exit.
 
-    Set when the step that supervises the rollout is about to exit.
+    The Workflow then starts no more of the Argo steps that run each machine's hooks and display its progress in the UI.
     """
 
     # notifications and counters
     replaced: int = lasting(moves=True, default=0)
-    """The number of replacements that became Ready during this run (guards.core.rollout.tracking.replacements)."""
+    """The number of replacement machines that became Ready during this run.
+
+    `guards.core.rollout.tracking.replacements` counts them.
+    """
     updated_machines: int = lasting(moves=True, default=0)
     """The number of machines that finished an in-place update and became Ready again during this run."""
     sizes: Mapping[str, int] = lasting(default_factory=dict)
@@ -329,9 +347,10 @@ class RunState:
     steady: Streak | None = passing(default=None)
     """The current series of polls without an outage or a clock jump. Remediation waits until it is long enough."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """How long each debounced condition has been true. Such a condition takes effect only after several polls in a row.
+    """For each condition that takes effect only after several polls in a row, how long it has been true.
 
-    The key is the condition's name and the budget or scope that it concerns. See guards.core.rollout.tracking.debounce.
+    The key is the condition's name and the group of machines that it concerns, such as the workers. The conditions are
+    defined with guards.core.rollout.tracking.debounce.
     """
 
 

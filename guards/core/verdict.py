@@ -12,7 +12,10 @@ from guards.shared.text import cut, printable
 
 
 class Decision(StrEnum):
-    """The outcome of the `preflight` or `wait` step. The Workflow continues with the rollout only if it is ROLL."""
+    """The outcome of the `preflight` or `wait` step, which determines what the Workflow does next.
+
+    ROLL means that the rollout goes ahead. With any other value, the Workflow does not continue with the rollout.
+    """
 
     ROLL = "roll"
     SUPERSEDED = "superseded"
@@ -46,7 +49,7 @@ class Finding:
 class Wait:
     """An intentional delay, such as soak time or an approval, that postpones a permit or the end of a step.
 
-    See guards.core.gate.waits.
+    guards.core.gate.waits determines which delays apply.
     """
 
     rule: RuleId
@@ -58,21 +61,21 @@ class Wait:
     suspends: bool = False
     """Whether the Workflow can be suspended during this wait, instead of keeping a pod running.
 
-    The suspension lasts until the time in `until`. If that is None, it lasts until the Workflow is resumed.
+    The suspension ends at the time in the field `until`. If `until` is None, it lasts until the Workflow is resumed.
     """
     key: str = ""
-    """The key that prevents duplicate notifications about this delay. If empty, one is derived from the next machine
-    removal.
+    """An identifier of this delay, so that only one notification is sent about it. If it is empty, one is derived from
+    the next machine removal.
 
-    For a manual approval, the key also records what is being approved. It is then a space-separated list of entries,
-    each with a spec and an approval point joined by a colon.
+    For a manual approval, the key also records what is being approved, as space-separated `SPEC:POINT` entries. SPEC is
+    a hash of all pools' specs, and POINT identifies where the rollout stops for approval.
     """
     command: str = ""
     """A command that an operator can run to end the wait."""
     pool: str = ""
     """The pool whose rollout is delayed, as `Kind name`.
 
-    `guards.core.gate.waits.waits` fills in the fields `pool` and `before` after the Wait is created.
+    The rule that creates the Wait leaves this field and `before` empty. `guards.core.gate.waits.waits` sets both later.
     """
     before: str = ""
     """The names of the machines whose removal is delayed.
@@ -96,7 +99,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """The Suspend node in which a run asks for approval."""
+    """A run's request for an operator's approval, as an Argo Suspend node. Resuming the node gives the approval."""
 
     id: str
     key: str
@@ -104,9 +107,9 @@ class Approval:
     rejected: bool = False
     """Whether the approval was rejected: its Argo Suspend node failed, although the Workflow was not being stopped."""
     void: bool = False
-    """Whether this approval request was cancelled by the run or copied from another Workflow.
+    """Whether this approval request is invalid, so that resuming its Argo Suspend node approves nothing.
 
-    It then approves nothing, even if its Argo node is resumed.
+    It is invalid if the run cancelled it, or if `argo resubmit --memoized` copied it from another Workflow.
     """
 
     @property
@@ -131,7 +134,10 @@ class Verdict:
     """Additional findings to log for this poll."""
     poll_within: timedelta = timedelta(seconds=30)
     counts: tuple[str, ...] = ()
-    """The machine counts, as one line per budget."""
+    """The log lines that count the machines, such as how many are available.
+
+    There is one line for each unavailability budget.
+    """
     relist: bool = False
     """Whether the next poll must list all Kubernetes kinds again, even those for which no watch reported a change."""
     commands: tuple[str, ...] = ()
@@ -150,16 +156,17 @@ class Result:
     exit: Exit
     sentence: str
     decision: Decision | None = None
-    """The preflight step's decision on whether to roll out, such as `converged` if the cluster is already up to date.
+    """The preflight step's decision on whether a rollout is needed, such as `converged` if the cluster is already up to
+    date.
 
-    The result of a whole run has a decision only if there was nothing to roll out.
+    In the final result of a run, this field is None unless there was nothing to roll out.
     """
     seen_at: datetime | None = None
     """The time of the poll that produced this result, or None if there was no poll."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout.
 
-    They are not part of `sentence`, except in the result that `run_step` returns.
+    The status message (`sentence`) normally omits them. Only `run_step` appends them to the message that it returns.
     """
     suspension: Wait | None = None
     """The reason why the run must be suspended, or None.
@@ -176,13 +183,17 @@ class Result:
 
     @property
     def text(self) -> str:
-        """The status message with the commands, for Argo and other outputs that have no field for them."""
+        """The status message, followed by any commands that pause the rollout.
+
+        It is meant for outputs that have no separate field for those commands, such as Argo's.
+        """
         return self.reason.removesuffix(".") + _brake(self.commands) if self.commands else self.sentence
 
     def text_within(self, limit: int) -> str:
-        """Return `text`, the status message plus any pause commands, cut to at most `limit` bytes.
+        """Return the status message followed by any commands that pause the rollout, cut to at most `limit` bytes.
 
-        The message is shortened first, but not below half of `limit`. Then the commands are cut.
+        The message is shortened first, but not below half of `limit`. If the result is still too long, the commands are
+        cut.
         """
         room = max(limit - len(_brake(self.commands)), limit // 2)
         shorter = replace(self, sentence=cut(printable(self.reason, room), room))
@@ -190,7 +201,10 @@ class Result:
 
 
 def _brake(commands: tuple[str, ...]) -> str:
-    """Render pause commands in the format that `guards.kube.legacy.split_commands` reads."""
+    """Return the text that appends the commands for pausing the rollout to a status message. Empty if there are none.
+
+    `guards.kube.legacy.split_commands` parses this text.
+    """
     if not commands:
         return ""
     cluster = " and false in place of true" if any(PAUSE_CLUSTER in each for each in commands) else ""

@@ -23,7 +23,10 @@ def names(machines: Iterable[Machine]) -> str:
 
 
 def unmet_conditions(machine: Machine) -> tuple[str, ...]:
-    """Return the required conditions that keep an otherwise Ready machine from being available."""
+    """Return the conditions from the `requiredConditions` parameter that a Ready machine does not meet.
+
+    Empty if the machine is not Ready, is being deleted or has a stale status.
+    """
     ready = machine.ready is Ready.TRUE and not machine.stale and machine.deleting_since is None
     return machine.unmet if ready else ()
 

@@ -58,10 +58,11 @@ SECRET = Kind("Secret", "", "secrets", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
 
 INFRASTRUCTURE_GROUP = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")
-"""The pattern of infrastructure providers' API groups, by Cluster API's convention.
+"""The pattern of infrastructure providers' API groups, which by Cluster API's convention start with `infrastructure.`.
 
-The Talos control-plane provider itself may read only `infrastructure.cluster.x-k8s.io`. No built-in Kubernetes group
-(core with its Secrets, apps, rbac …) matches, so none of them can be granted.
+No built-in Kubernetes group matches, so naming an infrastructure kind can never grant access to Secrets, Deployments or
+RBAC objects. The Talos control-plane provider is more limited still: it may read only
+`infrastructure.cluster.x-k8s.io`.
 """
 KIND_NAME = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
@@ -81,7 +82,8 @@ def no_infrastructure(group: str, kind: str) -> str | None:
 def infrastructure_kind(kind: str, group: str, version: str) -> Kind:
     """Return the machine kind that an infrastructure template creates: MetalMachineTemplate -> MetalMachine.
 
-    The plural is derived from the name, for offline use such as an export. A run uses API discovery instead.
+    The kind's plural is guessed from its name, because commands such as `export` work without a cluster. A run looks up
+    the plural through API discovery.
     """
     name = kind.removesuffix("Template")
     return Kind(name, group, pluralized(name), (version,))
@@ -129,11 +131,11 @@ def cluster_rules(
     permits: tuple[str, ...] = (),
     providers: tuple[Kind, ...] = (TALOS_CONTROL_PLANE, TALOS_CONFIG, TALOS_CONFIG_TEMPLATE),
 ) -> tuple[Rule, ...]:
-    """Return the RBAC rules that the steps need in a namespace with Clusters.
+    """Return the RBAC rules that the workflow's pods need in a namespace that contains Clusters.
 
-    `infrastructure_machines` are the (group, plural) pairs from the config file, `leases` the names of the Clusters'
-    Leases, `permits` the names of the enforced Clusters' RolloutPermits, and `providers` the Clusters' control-plane
-    and bootstrap kinds.
+    `infrastructure_machines` holds the (API group, plural) of each infrastructure machine kind in the config file.
+    `leases` names the Clusters' Leases. `permits` names the RolloutPermits of the Clusters in enforce mode. `providers`
+    holds the Clusters' control-plane and bootstrap kinds.
     """
     capi = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)
     rules = [
@@ -168,7 +170,7 @@ EVENT_SOURCE_VERBS, BACKSTOP_VERBS = ("list", "watch"), ("list",)
 """The RBAC verbs that the Argo EventSource and the `backstop` resync job need on control-plane objects."""
 EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 BACKSTOP_RULES = rules_for((TALOS_CONTROL_PLANE,), BACKSTOP_VERBS)
-"""The RBAC rules of the Argo EventSource and the `backstop` resync job if all control planes are TalosControlPlanes."""
+"""The RBAC rules that let the periodic `backstop` job list control planes, if all of them are TalosControlPlanes."""
 
 BACKSTOP_RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")))
 """The RBAC rules that the `backstop` resync job needs in the Workflows' namespace.

@@ -27,9 +27,10 @@ _PROVISIONING = ("waiting for infrastructure", "no node yet")
 
 
 def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
-    """Split a status message into its reason and its pause commands. Truncated commands are dropped.
+    """Split a failed step's status message into the failure reason and the suggested commands for pausing the rollout.
 
-    The current release needs this too: if a step left no outputs, the message of its Argo node is parsed.
+    Truncated commands are dropped. This is not only for messages of earlier releases: it also parses the message of a
+    step's Argo node if the step left no outputs.
     """
     found = _BRAKE.search(message)
     reason = _BRAKE.sub(lambda brake: "." if message.startswith(" ", brake.end()) else "", message)
@@ -87,8 +88,8 @@ class _Machines:
 
     scopes: set[str]
     rolled: set[str]
-    """The scopes (control plane, workers or cluster) in which a machine was being deleted, according to the log of an
-    earlier release.
+    """The parts of the cluster (control plane, workers or the whole cluster) in which the parsed log shows a machine
+    being deleted.
     """
     old: set[str]
     provisioned: set[str]

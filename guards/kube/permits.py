@@ -11,10 +11,11 @@ from guards.shared.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
-"""The RolloutPermit status fields that a dry-run update sends to test whether the admission policy is active.
+"""The status fields to send in a dry-run update of the RolloutPermit. The reply shows whether the admission policy is
+active.
 
-`currentSets` is included to detect an outdated CRD. A CRD that rejects or prunes this field cannot store replacement
-records either.
+`currentSets` is sent to find out whether the installed CRD is outdated. An outdated CRD rejects or drops this field,
+and is also unable to store the records of machine replacements.
 """
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
@@ -125,11 +126,11 @@ def with_status(gate: Gate, fields: Object) -> Object:
 
 
 def probe(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> str | None:
-    """Test with a dry-run write whether the admission policy is active. Return None if it is, or else a problem
-    message.
+    """Check that the admission policy is active. Return None if it is, or else a message that describes the problem.
 
-    An active policy rejects the write, and quotes the resourceVersion of the RolloutPermit that it sees. With
-    `deletes`, the test also requires that the policy checks Machine deletions by the control-plane provider.
+    The check sends a dry-run write to the RolloutPermit. An active policy rejects that write, with a message that
+    quotes the RolloutPermit's resourceVersion. With `deletes`, the policy must also cover Machine deletions by the
+    control-plane provider.
 
     Raises Conflict if the RolloutPermit has changed since `gate` was read, and KubeError for other API failures.
     """

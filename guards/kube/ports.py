@@ -83,7 +83,11 @@ class Clock(Protocol):
     """The interface to time: the only source of the current time and of waiting."""
 
     def now(self) -> datetime:
-        """Return the current UTC time, set by the API server's first response and monotonic from then on."""
+        """Return the current UTC time.
+
+        The clock is synchronized with the API server once, at its first response, and advances monotonically from then
+        on.
+        """
         ...
 
     def server_ahead(self) -> timedelta:

@@ -8,15 +8,15 @@ import threading
 from collections.abc import Callable
 
 READS = (1, 120)
-"""The rate limit for gets, lists and new watches, as (burst size, requests per minute): two a second.
+"""The rate limit for gets, lists and new watches, as (burst size, requests per minute): two requests a second.
 
-A poll may send its requests faster, and then waits afterwards to keep this average.
+The limit is an average. One poll may send its requests in quick succession, and then sleeps to make up for it.
 """
 LISTS = (25, 9)
-"""The rate limit for list requests, as (burst size, requests per minute). It is reset whenever a machine makes
-progress.
+"""The rate limit for list requests, as (burst size, requests per minute).
 
-This limit and WATCHES together allow at most 150 lists and watches in ten minutes.
+The full burst is available again whenever a machine makes progress. Together with the limit WATCHES, this allows at
+most 150 list and watch requests in ten minutes.
 """
 WATCHES = (8, 2)
 """The rate limit for opening watches, as (burst size, requests per minute).
@@ -49,7 +49,10 @@ class Pace:
         self._ahead = (at_once - 1) * self._each
 
     def count(self) -> float:
-        """Count one request, and return the seconds until it is due. Callers that can wait should do so."""
+        """Count one request against the rate limit, and return how many seconds it should be delayed.
+
+        A caller that is able to wait should wait that long before sending it.
+        """
         with self._lock:
             now = self._now()
             due = max(0.0, self._paid_until - self._ahead - now)
@@ -57,7 +60,7 @@ class Pace:
             return due
 
     def owed(self) -> float:
-        """Return the seconds until the next request is due."""
+        """Return the seconds to wait until the rate limit allows another request."""
         return max(0.0, self._paid_until - self._ahead - self._now())
 
     def forgive(self) -> None:

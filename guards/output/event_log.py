@@ -1,4 +1,4 @@
-"""The `events` output of an attempt: a JSON array of bounded size, one event per line."""
+"""Build the `events` output parameter of a step's pod: a JSON array of bounded size, with one event per line."""
 
 import json
 from dataclasses import fields, replace
@@ -20,10 +20,10 @@ from guards.shared.text import all_or_none, cut, printable
 
 OUTPUT = "events"
 FINAL, RETRIED = 72 * 1024, 12 * 1024
-"""Size limits in bytes for a step's `events` output, not counting the `end` event.
+"""Two size limits in bytes for a step's `events` output parameter. The closing `end` event does not count toward them.
 
-FINAL applies to the step's last attempt, and RETRIED to an attempt that Argo will retry. RETRIED is smaller because
-Argo keeps up to 50 such attempts.
+FINAL applies to the step's last pod. RETRIED applies to a pod that Argo will retry, and is smaller because the Workflow
+may keep the outputs of up to 50 such pods.
 """
 
 SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}

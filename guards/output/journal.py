@@ -32,9 +32,10 @@ OUTPUT_LIMIT = 8_192
 
 
 class Journal:
-    """Writes a step's log and outputs, printing each change once. With `outputs` None (a terminal), it writes no files.
+    """Writes a step's log and its output files. A line that repeats at every poll is printed only once.
 
-    Both the worker thread and the signal-handling thread may write. The first final result wins.
+    If `outputs` is None, as in a terminal, no files are written. Both the worker thread and the signal-handling thread
+    may use it. If both report a final result, the first one is kept.
     """
 
     def __init__(
@@ -84,7 +85,10 @@ class Journal:
                 self._keep(event)
 
     def progress(self, done: int, total: int) -> None:
-        """Write the progress as `N/M` for the Argo UI. Skip it if M is 0, which Argo does not accept."""
+        """Write the progress as `done/total` for the Argo UI.
+
+        Write nothing if `total` is 0, which Argo does not accept.
+        """
         if self._progress_file is not None and total:
             _write(self._progress_file, f"{done}/{total}\n")
 
@@ -101,19 +105,20 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Record that a pending approval request is to be cancelled when the `wait` step exits.
+        """Mark a pending approval request to be cancelled when the `wait` step exits. Cancelling does not count as
+        approving.
 
-        `approval` is the ID of the request's Argo node, or empty to cancel nothing. The node then ends without counting
-        as approved.
+        `approval` is the ID of the Argo node that is waiting for the approval, or empty to cancel nothing.
         """
         self._release = approval
 
     @property
     def released(self) -> str:
-        """Return the step's `released` output: the ID of an Argo Suspend node whose approval request is withdrawn.
+        """Return the step's `released` output, which cancels a pending request for approval. It is the ID of that
+        request's Argo Suspend node.
 
-        That node then ends, without counting as approved. The output is empty if Argo will retry the step, so that the
-        approval stays pending.
+        The node then ends without counting as approved. If Argo will retry the step, the output is empty, so that the
+        request stays pending.
         """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 
@@ -136,7 +141,10 @@ class Journal:
             return self._result
 
     def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
-        """Log one line and record its event, unless the step has ended. A Finding is an event by default."""
+        """Log one line, and add `event` to the run's events if it is given. Do nothing once the step has ended.
+
+        If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
+        """
         if isinstance(text, Finding):
             event = event or Reported(now, text.rule, text.text, text.subject)
             text = f"  {text}"
@@ -147,9 +155,9 @@ class Journal:
                 self._emit(now, self._note(now, text), event)
 
     def recall(self, lines: Iterable[str]) -> None:
-        """Replace this step's `timeline` output with `lines`, the combined log of all the run's steps.
+        """Set this step's Argo output parameter `timeline` to `lines`, the combined log of all the run's steps.
 
-        The `report` step calls this, and then adds its own status message.
+        The final `report` step calls this, and then adds its own status message.
         """
         timeline = Timeline(OF_A_RUN)
         for line in lines:
@@ -198,9 +206,10 @@ class Journal:
 
 
 def _suspension(result: Result) -> dict[str, str]:
-    """Return the output parameters that make the Workflow suspend, or none if the result has no suspension.
+    """Return the step's output parameters that make the Workflow suspend. Empty if the result does not ask to suspend
+    the run.
 
-    `{{` is broken up in the values, because Argo would substitute it.
+    In the values, `{{` is changed to `{ {`, because Argo would treat it as the start of a template tag.
     """
     if (wait := result.suspension) is None:
         return {}

@@ -20,7 +20,10 @@ T = TypeVar("T")
 
 
 class Excerpt(Generic[T]):
-    """The first and the last items of a sequence, at most `half` bytes of each, however long it grows."""
+    """A buffer that keeps the beginning and the end of a growing sequence, and drops the items in the middle.
+
+    The beginning and the end may each take up to `half` bytes.
+    """
 
     def __init__(self, half: int) -> None:
         self._first: list[T] = []

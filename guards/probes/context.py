@@ -21,9 +21,10 @@ from guards.shared.naming import CLUSTER_LABEL
 T = TypeVar("T")
 
 SECONDS = 4.0
-"""The seconds that a probe may spend on requests outside the management cluster, in total for all pools.
+"""The total seconds, for all pools together, that one precondition check may spend on requests outside the management
+cluster.
 
-The limit is short because a permit must be based on a recent poll.
+The limit is short because a permit may be granted only while the last poll of the cluster is still recent.
 """
 
 
@@ -44,9 +45,9 @@ class Tools:
 
 @dataclass
 class Context:
-    """The context of one probe evaluation. Its objects can contain secrets, and are never logged or stored.
+    """Access to the cluster's objects for the functions (probes) that evaluate preconditions, during one evaluation.
 
-    Methods raise guards.kube.errors.
+    The objects can contain secrets, so they are never logged or stored. Methods raise the errors of guards.kube.errors.
     """
 
     cluster: ManagementCluster
@@ -138,4 +139,7 @@ def _by_name(item: Object) -> tuple[str, Object]:
 
 
 Evaluate = Callable[[Context, Pool], Iterable[Outcome]]
-"""The type of a probe: it yields one pool's unmet preconditions. An API error makes the pool's result unknown."""
+"""The type of a function that checks preconditions for one pool and yields those that are not met.
+
+If the function raises an API error, its result for that pool counts as unknown.
+"""

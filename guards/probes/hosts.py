@@ -44,7 +44,11 @@ def _template(context: Context, pool: Pool) -> Object | None:
 
 
 def _templates(context: Context, provider: tuple[str, str]) -> dict[Pool, Object]:
-    """Return the infrastructure template of each pool that has machines to replace on this provider's hosts."""
+    """Return the infrastructure template of each pool that has machines to replace and uses this infrastructure
+    provider.
+
+    `provider` is the API group and kind of the provider's machine templates.
+    """
     named = {pool: context.infrastructure_of(pool) for pool in pools_to_replace(context.snapshot)}
     found = {pool: _template(context, pool) for pool, each in named.items() if (each.group, each.kind) == provider}
     return {pool: template for pool, template in found.items() if template is not None}

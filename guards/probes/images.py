@@ -98,7 +98,10 @@ def _talos(context: Context, pool: Pool, config: Object, server_class: Object) -
 
 
 def patches_of(*specs: Object) -> Iterator[object]:
-    """Yield the patches of TalosConfig or ServerClass specs in the order of their application. Raises ValueError."""
+    """Yield the Talos config patches of TalosConfig or ServerClass specs, in the order in which they are applied.
+
+    Raises ValueError if a patch is not valid YAML.
+    """
     try:
         for spec in specs:
             if spec.get("generateType") == "none":
@@ -117,7 +120,8 @@ def _sidero(context: Context, kind: str, name: str) -> Object:
 def _environment(context: Context, pool: Pool, name: str) -> Iterator[Outcome]:
     """Yield a failed precondition if the Sidero Environment is missing or its kernel or initrd is not downloaded.
 
-    The URLs are compared, because Sidero leaves the previous ones in the status after a failed download.
+    A file counts as downloaded only if the URL in the status matches the one in the spec. After a failed download,
+    Sidero still shows the previous URL in the status.
     """
     if not (found := _sidero(context, "Environment", name)):
         message = f"Environment {name} does not exist; create it, or correct the ServerClass in git"

@@ -67,8 +67,8 @@ class Prober:
     def _is_due(self, snapshot: Snapshot) -> bool:
         """Return whether the preconditions should be evaluated again.
 
-        That is so if the results are older than RECHECK and a change would matter. A change matters while a
-        precondition is unmet (it may have been fixed) or a permit is unused (a precondition may have failed).
+        The last results must be older than RECHECK. In addition, either a precondition must be unmet, because it may
+        have been fixed since, or a permit must still be unused, because a precondition may have failed since.
         """
         found = (each for group in self._latest.outcomes.values() for each in group)
         waivers = self.parameters.waive
@@ -95,10 +95,10 @@ def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Out
 
 
 def _unknown(probe: Probe, context: Context, pool: Pool, error: KubeError) -> Outcome:
-    """Return an UNKNOWN precondition result for a probe that failed with an API error.
+    """Return the result UNKNOWN for a precondition check (probe) that failed with an API error.
 
-    A probe covers several rules, and the error left all of them unevaluated. The result is reported under the first
-    rule that the user has not waived, if any, so that waiving one rule does not hide the error.
+    One probe evaluates several rules, but a result names only one. The first rule that the user has not waived is
+    chosen, if there is one. Waiving a single rule therefore does not hide the error.
     """
     rules, waivers = RULES_OF[probe], context.parameters.waive
     rule = next((each for each in rules if not is_waived(waivers, each, pool.name)), rules[0])

@@ -64,8 +64,8 @@ def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome
 def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:
     """Return the precondition result for a template that the run has no permission to list.
 
-    The result is UNKNOWN if the template belongs to a configured provider, because the generated Role should cover it.
-    For any other template it is SKIPPED.
+    If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
+    UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
     """
     adapter = registry.of_provider(context.parameters.control_plane_provider)
     known = named.group != BOOTSTRAP or (adapter is not None and named.kind == adapter.bootstrap_template.name)

@@ -82,7 +82,7 @@ def _server(item: Object) -> _Server:
 def _has_bmc_credentials(item: Object) -> bool:
     """Return whether the Server has a BMC user and password.
 
-    The helper `at` reads them, because it never puts a field's value into an error message.
+    The fields are read with the accessor `at`, whose error messages never contain a value, so the password cannot leak.
     """
     return all(at(item, "spec", "bmc", each) or at(item, "spec", "bmc", f"{each}From") for each in ("user", "pass"))
 

@@ -30,7 +30,7 @@ _NEXT = {
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The resync result for one control plane or one namespace."""
+    """The outcome of checking one control plane or one namespace for a rollout whose trigger event was lost."""
 
     text: str
     exit: Exit = Exit.DONE
@@ -152,10 +152,10 @@ def _owning_cluster(item: Object) -> str:
 
 
 def _changed_at(item: Object) -> datetime | None:
-    """Return a time after which the object's spec has not changed, taken from its managedFields.
+    """Return the latest time at which the object's spec may have changed, according to its managedFields.
 
-    It is the latest time of any manager that owns spec fields. The actual change may be earlier, because that manager
-    may have changed a label since. Status updates have separate entries and do not count.
+    This is the newest timestamp of any field manager that owns spec fields. The spec may have changed earlier, because
+    the timestamp also moves when that manager changes a label. Status updates have separate entries and do not count.
     """
     managers = items(item, "metadata", "managedFields")
     times = (instant(manager, "time") for manager in managers if _owns_spec(manager))

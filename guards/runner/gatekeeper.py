@@ -1,6 +1,7 @@
-"""Write the RolloutPermit in enforce mode: revoke permits immediately, and grant them only when it is safe.
+"""Grant and revoke permits in enforce mode, by writing the RolloutPermit.
 
-A grant needs freshly listed objects, an active admission policy and the Lease.
+Permits are revoked immediately. One is granted only if the cluster's objects were just listed, the admission policy is
+active, and this run holds the Lease.
 """
 
 from collections.abc import Iterator, Mapping
@@ -57,15 +58,17 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """A cache of the last value that this pod wrote to the Lease behind the CapiRolloutNeedsAttention alert.
+    """The time since which the run has needed an operator, as this pod last published it for the
+    CapiRolloutNeedsAttention alert.
 
-    The value is the time at which the run began to wait, or None to clear the alert. It is wrapped in a list so that an
-    empty list can mean that nothing has been written yet.
+    The time is published in a Lease. The list is `[time]` after that write, `[None]` after the alert was cleared, and
+    empty if this pod has written nothing yet.
     """
     _unpermitted: set[str] = field(default_factory=set)
 
     def with_workflow(self, poll: Poll) -> Poll:
-        """Return the poll updated with the Workflow's Suspend state and finished hooks.
+        """Read the run's Workflow, and return the poll updated with whether the Workflow is suspended and which hooks
+        have finished.
 
         If the Workflow cannot be read, the last known state is kept.
         """
@@ -99,9 +102,10 @@ class Gatekeeper:
         return verdict
 
     def keep_closed(self, poll: Poll) -> None:
-        """Update the RolloutPermit while the run waits: revoke all permits, and store the replacements and message.
+        """Revoke all permits while the run waits. Also write the records of unfinished machine replacements and the
+        status message to the RolloutPermit.
 
-        A failed write is repeated at the next poll.
+        If the write fails, it is repeated at the next poll.
         """
         gate = gate_of(poll.snapshot)
         if self.session.fence.held and not gate.missing:
@@ -112,7 +116,8 @@ class Gatekeeper:
     def _reconcile(self, poll: Poll) -> bool:
         """Grant or revoke permits, with at most one write to the RolloutPermit.
 
-        Return True if a permit is still to be granted, but all objects must first be read again from the API server.
+        A permit is granted only on freshly listed objects. Return True if a grant is still pending and the caller must
+        list all objects again first.
         """
         permits, active = wanted(poll, self.session.step), set(outstanding(poll.snapshot))
         lacking, gate = not active.issuperset(permits), gate_of(poll.snapshot)
@@ -191,8 +196,8 @@ class Gatekeeper:
     def finish(self, poll: Poll, verdict: Verdict) -> Verdict:
         """Revoke the permits at the end of the step, and return the verdict.
 
-        The verdict's message is extended if a machine was removed without a permit, or if the admission policy is
-        inactive.
+        A warning is appended to the verdict's message if a machine was removed without a permit, or if the step failed
+        and the admission policy is inactive.
         """
         bypassed = f"removed without a permit: {few(sorted(self._unpermitted))}" if self._unpermitted else ""
         notes = [Finding("unpermitted", bypassed)] if bypassed else []
@@ -224,9 +229,10 @@ def _probe(cluster: ManagementCluster, gate: Gate, parameters: Parameters) -> st
 
 
 def why_not_live(cluster: ManagementCluster, clock: Clock, parameters: Parameters, tries: int) -> str | None:
-    """Test the admission policy up to `tries` times, and return the last failure or None if it is active.
+    """Return why the gate's admission policy is not in effect, or None if it is.
 
-    Retries are needed because the API server loads a new policy with a delay.
+    The policy is tested up to `tries` times, because the API server loads a new policy with a delay. The reason is that
+    of the last attempt.
     """
     why = None
     for attempt in range(tries):

@@ -195,9 +195,9 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
 
 
 def rest(poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = bool) -> None:
-    """Wait for `period` or the next change while renewing the Lease.
+    """Sleep for `period`, or until a watched Kubernetes object changes, and keep renewing the Lease meanwhile.
 
-    Return early if `changed()` is true after a renewal.
+    Also return early if `changed()` is true after a renewal.
     """
     while period > timedelta(0):
         part = min(period, session.renew_every)

@@ -99,7 +99,10 @@ class Notifier:
         """The time at which this pod last sent each message, by message ID."""
 
     def after_poll(self, poll: Poll, verdict: Verdict, first: Iterable[Message] = ()) -> Poll:
-        """Send this poll's new notifications, and return the poll with their delivery recorded."""
+        """Send the notifications that this poll gives rise to.
+
+        Return the poll with a run state that records which were delivered.
+        """
         for message in (*first, *news(poll, verdict, self._session.step, self._session.fence.ledger.acts)):
             if self._not_before is not None and poll.now < self._not_before:
                 break
@@ -107,9 +110,10 @@ class Notifier:
         return poll
 
     def before_suspension(self, poll: Poll, verdict: Verdict) -> Poll:
-        """Send the pending notifications before a suspension.
+        """Send the pending notifications before the Workflow is suspended.
 
-        Retry for DELIVERY_TIMEOUT, because no pod is left to send them later.
+        A failed delivery is retried for up to DELIVERY_TIMEOUT, because a suspended run has no pod that could send it
+        later.
         """
         until = self._clock.now() + DELIVERY_TIMEOUT
         while True:

@@ -152,10 +152,10 @@ def _signed(key: str, body: Any, message: Message) -> dict[str, str]:
 
 
 def _secrets(key: str) -> list[bytes]:
-    """Return the signing secrets for a key.
+    """Return the secrets with which to sign a webhook request, derived from the user's signing key.
 
-    A key without the `whsec_` prefix is ambiguous and may yield two: the standard libraries decode it as base64, while
-    other receivers use its bytes.
+    A key without the `whsec_` prefix may give two secrets, because receivers read it in two ways. The Standard Webhooks
+    libraries decode it as base64, while other receivers use its bytes as they are.
     """
     if key.startswith("whsec_"):
         return [base64.b64decode(key.removeprefix("whsec_") + "==")]

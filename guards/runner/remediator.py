@@ -90,9 +90,9 @@ class Remediator:
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
 
     def _disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
-        """Add a finding that remediation is disabled because the Talos credential is unusable.
+        """Add a note to the verdict that remediation is disabled because the Talos credential is unusable.
 
-        No machine is contacted, and the exit code is unchanged.
+        No machine is contacted. The note does not affect the step's exit code.
         """
         self._answers, self._against = None, ()
         unasked = Round(poll.now, {}, {})
@@ -125,9 +125,9 @@ class Remediator:
     # -- acting
 
     def _try(self, order: Order, poll: Poll) -> tuple[Poll, Finding]:
-        """Attempt one action, and return a finding with its result or why it was withheld.
+        """Attempt one reboot or delete, and return a finding with its result or with the reason why it was not sent.
 
-        A failure before the call is sent changes nothing.
+        If an error occurs before the request is sent, nothing is changed.
         """
         try:
             with self._channel(order) as channel:
@@ -154,7 +154,8 @@ class Remediator:
     def _channel(self, order: Order) -> Iterator[Channel | None]:
         """Yield a Talos connection to the machine if the action is a reboot, or else None.
 
-        Connecting to a stuck machine is slow, so it is done before the final safety checks, which must be recent.
+        Connecting to a stuck machine is slow. It is done before the final safety checks, so that their results are
+        still fresh when the reboot is sent.
         """
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
             raise Withheld(why_not)
@@ -186,11 +187,11 @@ class Remediator:
         return again, poll.snapshot
 
     def _fence(self, order: Order, pool: Pool) -> None:
-        """Raise Withheld to cancel a reboot or delete, unless this run holds the Lease and its Workflow is still
-        running.
+        """Raise Withheld if the planned reboot or delete must be cancelled.
 
-        These are the safety invariants S-7 and S-12. Also cancel it if, since the poll, the Cluster or pool was paused,
-        the hold annotation was set, or the Machine changed.
+        It must be cancelled if this run no longer holds the Lease, or its Workflow is no longer running (safety
+        invariants S-7 and S-12). It must also be cancelled if, since the last poll, the Cluster or pool was paused, an
+        operator set the `capi-rollout/hold` annotation, or the Machine changed.
         """
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
@@ -201,9 +202,10 @@ class Remediator:
             raise Withheld(changed)
 
     def _intend(self, order: Order, poll: Poll, pool: Pool) -> RemediationRecord:
-        """Record a reboot or delete in the Lease before it is sent, as invariant S-8 requires, and return the record.
+        """Record a planned reboot or delete in the Lease, and return the record. No such request may be sent before it
+        is recorded (invariant S-8).
 
-        Raise Withheld if it cannot be stored.
+        If the record cannot be stored, raise Withheld, so that the request is not sent.
         """
         act = RemediationRecord(
             action=order.rung.action,
@@ -224,8 +226,8 @@ class Remediator:
     def _last_check(self, order: Order, act: RemediationRecord, poll: Poll, answers: Round) -> None:
         """Just before a reboot or delete, check that the observed state is recent and the safety invariants hold.
 
-        If not, delete the action's record from the Lease and raise. A later pod could not delete it, because it would
-        not know whether the request was sent.
+        If not, raise, and remove the planned action from the Lease, where it was recorded in advance. Only this pod can
+        remove it, because a later pod would not know that the request was never sent.
         """
         if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
             self._withdraw(act)
@@ -244,9 +246,9 @@ class Remediator:
         self.session.store(withdrawn(self.session.fence.ledger, act))
 
     def _send(self, order: Order, act: RemediationRecord, channel: Channel | None) -> State:
-        """Send the reboot or delete, and return its state.
+        """Send the reboot or delete request, and return whether it was sent, was refused or has an unknown outcome.
 
-        The action stays recorded, even if its outcome is unknown.
+        The action's record stays in the Lease, even if the outcome is unknown.
         """
         try:
             if channel is not None:

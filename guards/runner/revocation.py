@@ -29,10 +29,10 @@ def run_name(parameters: Parameters) -> str:
 
 
 def try_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> bool:
-    """Publish since when the run has been waiting for an operator. Return False if the write should be retried.
+    """Publish the time at which the run began to wait for an operator. Return False if the write should be retried.
 
-    The time is stored in a separate Lease, on which the CapiRolloutNeedsAttention alert is based. Errors are not
-    raised, because a failure must not block the rollout.
+    The time goes into a dedicated Lease, which the CapiRolloutNeedsAttention alert monitors. API errors are not raised,
+    because a failed write must not block the rollout.
     """
     try:
         publish_attention(cluster, parameters, since)
@@ -42,16 +42,20 @@ def try_attention(cluster: ManagementCluster, parameters: Parameters, since: dat
 
 
 def revoke_all(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: str) -> str:
-    """Revoke all permits at the end of a run. Return a suffix for the status message if that failed."""
+    """Revoke all permits at the end of a run.
+
+    Return "" on success. Otherwise return an error text to append to the run's status message.
+    """
     return revoke(cluster, clock, parameters, f"{LAST_RESULT}{result}", None)
 
 
 def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, message: str, last: Poll | None) -> str:
-    """Revoke this run's permits, or those that a dead run left behind. Return "" on success, or else an error text for
-    the status message.
+    """Revoke this run's permits, or those that a dead run left behind.
 
-    The same write also saves the machine replacement records from `last`, the step's last poll, unless the stored
-    records have changed since that poll.
+    Return "" on success, or else an error text to append to the status message.
+
+    `last` is the step's last poll. Its machine replacement records are saved in the RolloutPermit along with the
+    revocation, unless the stored records have changed since that poll.
     """
     until, fence = clock.now() + OUTCOME_TIMEOUT, LeaseLock(cluster, clock, parameters)
     while True:
@@ -101,9 +105,9 @@ def _granted_by(gate: Gate, parameters: Parameters) -> bool:
 
 
 def _inherits(fence: LeaseLock, gate: Gate) -> bool:
-    """Take over the Lease of a dead run that left permits behind, so that they can be revoked.
+    """If a dead run left permits behind, take over its Lease so that this run can revoke them.
 
-    Return whether this run now holds the Lease. Raises Withheld while the Lease has not expired.
+    Return whether this run now holds the Lease. Raise Withheld if the dead run's Lease has not expired yet.
     """
     if not _is_open(gate) or fence.peek()[1]:
         return False

@@ -1,6 +1,7 @@
-"""The pod that makes one stage of a machine's replacement visible as a step in the Argo UI (subcommand `round`).
+"""The subcommand `round`, whose pod displays one stage of a machine's replacement, such as the soak time, in the Argo
+UI.
 
-The pod follows the replacement by reading the Lease, and never writes to it.
+The pod learns how far the replacement has come by reading the Cluster's Lease. It never writes to the Lease.
 """
 
 from collections.abc import Iterator
@@ -38,8 +39,9 @@ died.
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The result of one poll: how far each machine's replacement has come, and whether the step that supervises the
-    rollout has ended.
+    """The result of one poll by this pod.
+
+    It shows how far each machine's replacement has come, and whether the `control-plane` or `workers` step has ended.
     """
 
     rounds: tuple[Round, ...]
@@ -62,10 +64,10 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the next machine's replacement begins, then write its details as Argo outputs.
+    """Wait until the next machine's replacement begins, then write its details as Argo output parameters.
 
-    The details include the machine's name, its pool and the stages to show, such as the soak. A replacement that was
-    abandoned while still in its preparation stage is skipped.
+    The details include the machine's name, its pool, and which optional stages (such as the soak) get their own step in
+    the Argo UI. A replacement is skipped if it was abandoned during its first stage, `prepare`.
     """
     last = shown(_nodes(cluster, parameters))
     for seen in _polls(cluster, clock, journal, parameters):
@@ -107,9 +109,9 @@ def _calls(current: Round) -> dict[str, str]:
 
 
 def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Iterator[Seen]:
-    """Poll the Lease indefinitely and yield each result.
+    """Poll the Lease forever, and yield the progress of the machine replacements that it records.
 
-    The Workflow can be large, so it is read only if the supervising step may have ended.
+    The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended.
     """
     began = renewed = clock.now()
     version, ending = "", False

@@ -26,9 +26,10 @@ from guards.shared.text import all_or_none
 
 GONE_LOOKS = 3
 GONE_PERIOD = timedelta(seconds=30)
-"""How long a Machine must be missing from the polls to count as gone, in addition to GONE_LOOKS polls.
+"""How long a Machine must be missing before it counts as gone. It must also be missing in GONE_LOOKS consecutive polls.
 
-A Machine also disappears briefly if someone edits its label and then restores it.
+A brief absence proves nothing: a Machine also disappears from the list while someone edits its label and then restores
+it.
 """
 OUTCOME_TIMEOUT = timedelta(minutes=2)
 """The time for which storing the run's result is retried, because the next run depends on it."""
@@ -67,7 +68,11 @@ class LeaseSession:
         return None if self.fence.held else (self.fence.lost or self._last_line or "the Lease is not held")
 
     def summary_of_acts(self) -> str:
-        """Return a status message suffix that lists this run's remediation actions. Empty if there were none."""
+        """Return text such as `; this run did: ...` that lists this run's reboots and deletes, to append to its status
+        message.
+
+        Empty if there were none.
+        """
         acts = [str(act) for act in self.fence.ledger.acts if act.run == self.parameters.workflow_uid]
         return f"; this run did: {', '.join(acts)}" if acts else ""
 
@@ -101,9 +106,10 @@ class LeaseSession:
         return acted(memory, self.step, first.taken_at, f"waiting for {self.step} began")
 
     def renew_and_store(self, poll: Poll) -> None:
-        """Renew the Lease when due, and store changed state immediately.
+        """Renew the Lease if RENEW_EVERY has passed since the last renewal, and store the run state in it if that has
+        changed.
 
-        Cheap to call often, because it seldom writes.
+        Most calls write nothing, so this is cheap to call often.
         """
         self._count_absent(poll.snapshot)
         now = self._clock.now()
@@ -242,9 +248,10 @@ Session = LeaseSession | NoLease
 
 
 def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
-    """Release the Lease from the run's exit hook, and store the result if no step could.
+    """Release the Lease when the Workflow exits, and store the run's result in it if no step could.
 
-    Retry for OUTCOME_TIMEOUT. Return a status message suffix if that failed, otherwise an empty string.
+    Transient errors are retried for OUTCOME_TIMEOUT. Return "" on success, or else an error text to append to the run's
+    status message.
     """
     last = None
     if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown

@@ -40,9 +40,9 @@ from guards.shared.naming import triggered_workflow
 from guards.shared.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
-"""How long after a spec change the `wait` step looks for a newer run at every poll.
+"""How long after a spec change the `wait` step checks at every poll whether that change has triggered a newer run.
 
-After that, it looks only at the polls that list all objects again.
+After this time, it checks only at the periodic polls that list all objects again.
 """
 
 
@@ -60,17 +60,19 @@ class WaitSession(LeaseSession):
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
         """Return the run's result to store in the Lease.
 
-        A run that ends during the `wait` step does not count as a failed rollout. Its result omits the pools'
-        generations, so that the next run needs no `--acknowledge`.
+        A run that ends while it is only waiting does not count as a failed rollout, so the next run should not need
+        `--acknowledge`. The result therefore omits the pools' `metadata.generation` values, which the next run would
+        use to detect that it repeats a failed rollout.
         """
         outcome = super()._outcome(poll, result)
         return replace(outcome, generations={}) if result else outcome
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Fetch the run's own Workflow, and mark any pending approval request to be cancelled when this step exits.
+    """Fetch the run's own Workflow. If it is waiting for an approval, arrange to withdraw that request when this step
+    exits.
 
-    The request is not cancelled if Argo will retry the step, or if the step accepts an approval before it exits.
+    The request is not withdrawn if Argo will retry the step, or if the step accepts an approval before it exits.
     """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))

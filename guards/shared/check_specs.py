@@ -51,7 +51,10 @@ class PrometheusCheck:
     url: str
     query: str
     secret: str = ""
-    """The name of the Secret with `token`, or `username` and `password`, and `ca.crt`, all optional. Empty for none."""
+    """The name of a Secret with the credentials for Prometheus. Empty if none is used.
+
+    The Secret can hold either `token`, or `username` and `password`. It can also hold `ca.crt`. All keys are optional.
+    """
     tenant: str = ""
     """The value of the header X-Scope-OrgID. Empty: it is not sent."""
 

@@ -49,7 +49,10 @@ VALUES = {
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
 
 CALL = "call"
-"""The name of the only input parameter of a hook phase's Argo template. Its value comes from `encode_call`."""
+"""The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.
+
+It is the only input of that phase's template. `encode_call` builds its value.
+"""
 LONGEST_RESULT = 4_096
 """The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
 

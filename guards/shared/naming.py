@@ -18,9 +18,10 @@ PATIENCE = timedelta(minutes=55)
 """The time after which an operator is notified of a wait that may never end by itself."""
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
-"""The label that assigns an object to an Argo controller.
+"""The label that assigns an object to one Argo Workflows controller.
 
-A controller handles only objects whose label equals its `instanceID`, or unlabelled ones if it has none.
+A controller with an `instanceID` handles only objects whose label has that value. A controller without one handles only
+objects without the label.
 """
 
 TALOS_FOLDER = "/var/run/capi-rollout/talos"
@@ -53,7 +54,9 @@ IN_PLACE_PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
 UPDATE_IN_PROGRESS = f"{IN_PLACE_PREFIX}update-in-progress"
 PENDING_HOOKS = "runtime.cluster.x-k8s.io/pending-hooks"
 UPDATE_MACHINE = "UpdateMachine"
-"""The entry in a Machine's pending hooks which indicates that it is being updated in place."""
+"""The value in a Machine's `runtime.cluster.x-k8s.io/pending-hooks` annotation that shows that the Machine is being
+updated in place.
+"""
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 """The Talos control-plane provider sets this Machine annotation to "true" before it removes the etcd member."""
@@ -65,19 +68,22 @@ The value does not matter: a change to any annotation of the pool ends the contr
 GATE_LABEL, GATE_DISABLED = f"{MARK}gate", "disabled"
 """The Namespace label and value that exclude a namespace from the admission policy."""
 GATE_LIVE = "capi-rollout gate is live at resourceVersion "
-"""The start of the message with which the admission policy rejects the dry-run write that tests it.
+"""The start of the message by which a run recognizes that the admission policy is active.
 
-The resourceVersion of its cached RolloutPermit and a full stop follow.
+The run sends a dry-run write to the RolloutPermit, and an active policy rejects it with this message. The message
+continues with the resourceVersion of the RolloutPermit that the policy sees, and a full stop.
 """
 GATES_SPEC = " It ties each permit to a spec."
-"""Text that the admission policy appends to its rejection message when a dry-run write tests the policy.
+"""A sentence by which the installed admission policy shows that it supports the RolloutPermit's `status.currentSets`.
 
-If the text is present, the installed policy supports the RolloutPermit's `status.currentSets`.
+To test that the policy is active, this tool sends a dry-run write that the policy always rejects. The sentence is
+appended to that rejection message.
 """
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
-"""The sentence by which the admission policy confirms, in its reply to a dry run, that it gates Machine deletions.
+"""Text that the admission policy adds to its reply to a dry-run write if it also blocks Machine deletions that have no
+permit.
 
-Deletions must be gated if the control-plane provider deletes a Machine before removing its etcd member.
+The policy must block them if the control-plane provider deletes a Machine first and removes its etcd member afterwards.
 """
 
 
@@ -113,9 +119,9 @@ def lease_name(cluster: str) -> str:
 
 
 def attention_lease_name(cluster: str) -> str:
-    """Return the name of the Lease that signals that a Cluster's run may need an operator.
+    """Return the name of the Lease that is used to alert an operator when a Cluster's run is blocked.
 
-    Its `renewTime` is the time since which the run may have needed one.
+    Its `renewTime` is the time when the run began to wait for something that may not end without a person's help.
     """
     return f"capi-rollout.attention.{cluster}"
 
@@ -138,8 +144,8 @@ def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
     template tag.
 
     Whoever creates the Workflow must set this metadata, although the WorkflowTemplate's `workflowMetadata` has it too.
-    Argo applies `workflowMetadata` only in a run's first operation, and never if `parallelism` postpones the run before
-    that.
+    Argo applies `workflowMetadata` only when it first reconciles a Workflow, and never applies it if a `parallelism`
+    limit postpones the Workflow before that.
 
     The label values are Cluster and namespace names, which have at most 63 characters.
     """
@@ -163,10 +169,12 @@ def instance_labels(instance_id: str | None) -> dict[str, str]:
 
 
 def triggered_workflow(control_plane: str, uid: str, generation: int | str) -> str:
-    """Return the deterministic Workflow name for one generation of a control plane.
+    """Return the name of the Workflow that rolls out one generation of a control plane.
 
-    The Sensor builds the same name with Sprig (`trunc 30 | trimSuffix "-" | trimSuffix "."`, `trunc 8`), so a duplicate
-    fails with AlreadyExists. No DNS label may begin with "-", so the truncated name must not end with ".". The length
-    is at most 30 + 8 + 19 + 7 characters, which is within Argo's 63 for every generation below 10^18.
+    The Argo Events Sensor builds the same name, so a second Workflow for that generation fails with AlreadyExists. It
+    uses the Sprig functions `trunc 30 | trimSuffix "-" | trimSuffix "."` for the name and `trunc 8` for the UID.
+
+    A trailing "." is removed because "-" comes next, and no DNS label may begin with "-". The name fits Argo's limit of
+    63 characters for every generation below 10^18.
     """
     return f"capi-{control_plane[:30].removesuffix('-').removesuffix('.')}-{uid[:8]}-g{generation}"

@@ -100,7 +100,7 @@ REFUSALS = {
     "replicas": "watch mode: the replicas of a rolling pool change during the run",
     "identity": "an object is recreated or deleted during the run",
 }
-"""The description of each condition that fails preflight, or fails a run when it arises later, by rule ID."""
+"""Descriptions, by rule ID, of the problems that make a run fail, either in preflight or when they arise later."""
 OBJECTIONS = {
     "R-budget": "`maxRemediations` is used up for 24 h or for the current generation, across all runs; the run fails",
     "R-ladder": "no escalation step is left; the run fails",
@@ -223,7 +223,10 @@ PRECONDITIONS = {
     "missing-image": "the installer or OS image does not exist",
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
 }
-"""What the failure of each precondition means, by rule ID. The config key `preconditions.waive` accepts these IDs."""
+"""A description of each way in which a precondition can fail, keyed by rule ID.
+
+The config key `preconditions.waive` accepts these IDs.
+"""
 
 RULES = frozenset((*GUARDS, *GATE, *PRECONDITIONS, *REFUSALS, *OBJECTIONS, *QUORUM, *REMARKS))
 """All valid values of `Finding.rule`."""

@@ -1,4 +1,7 @@
-"""Names that the WorkflowTemplate and the steps share for the queue of `maxConcurrentClusters`."""
+"""Constants for the Argo semaphore that limits how many clusters roll out at once (`maxConcurrentClusters`).
+
+The WorkflowTemplate and the step pods both use them.
+"""
 
 QUEUE = "queue"
 """The name of the Argo template that acquires the `maxConcurrentClusters` semaphore, and of the step that calls it."""

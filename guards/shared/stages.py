@@ -1,38 +1,39 @@
-"""Names that the step code and the WorkflowTemplate share for rounds.
+"""Names of the Argo templates, steps and parameters that run one machine's hooks and display its progress in the UI.
 
-A round is a group of Workflow steps that shows one machine's replacement in the Argo UI and runs its hooks.
+The steps for one machine are called a round. Both the code in the pods and the WorkflowTemplate use these names.
 """
 
 import re
 from enum import StrEnum
 
 ROUNDS = "rounds"
-"""The name of the Argo Steps template that runs the per-machine steps for one machine after another.
+"""The name of the Argo Steps template that loops over the machines, running each one's hooks and displaying its
+progress.
 
 It runs in parallel with the step `control-plane` or `workers`.
 """
 ROUND = "round"
-"""The name of the Argo Steps template that shows one machine's replacement in the Argo UI.
+"""The name of the Argo Steps template that runs one machine's hooks and displays its replacement in the Argo UI.
 
-The same name is used for the subcommand that the template's pods run. It is also the name of the global output that
-makes the ROUNDS template continue with another machine.
+Two other things have the same name. One is the subcommand that the template's pods run. The other is a global Workflow
+output, which is set to make the loop over the machines run one more iteration.
 """
 MACHINE = "machine"
-"""The name of the Argo Steps template that holds the stages of one machine's replacement, such as hooks and soak.
+"""The name of the Argo Steps template that runs one machine's hooks and displays the progress of its replacement.
 
-The Argo UI shows it under that Machine's name.
+It has one step for each stage, such as the hooks or the soak time. The Argo UI shows it under the Machine's name.
 """
 NEXT, STAGE = "next", "stage"
-"""The names of two Argo Script templates.
+"""The names of two Argo Script templates whose pods display a machine's replacement in the Argo UI.
 
-`next` waits for the next machine's replacement to begin, and `stage` waits for one stage of it, such as the soak, to
-end.
+A `next` pod runs until the next machine's replacement begins. A `stage` pod runs until one part of that replacement,
+such as the soak time, is over.
 """
 NUMBER, POOL, STAGES = "number", "pool", "stages"
-"""The names of three Argo parameters that describe a machine's replacement: its sequence number, its pool and its
-stages.
+"""The names of three Argo parameters that describe one machine's replacement.
 
-The Argo template named `next` outputs them, and the one named `machine` takes them as inputs.
+They hold its sequence number, its pool, and the stages to display in the Argo UI, such as `replace` and `soak`. The
+Argo template `next` outputs them, and the template `machine` takes them as inputs.
 """
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""

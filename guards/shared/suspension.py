@@ -1,20 +1,25 @@
 """Names that the steps and the WorkflowTemplate share for suspending a run."""
 
 APPROVAL, WINDOW = "wait-for-approval", "wait-for-window"
-"""Names of the Suspend templates. APPROVAL lasts until a person resumes it; only earlier releases use WINDOW."""
-WAIT, WAITING = "wait", "waiting"
-"""The names of an Argo step and an Argo template that are used while a run waits, such as for an approval.
+"""The names of the Argo Suspend templates that wait for an approval and for a maintenance window.
 
-WAIT is the step that monitors the cluster. WAITING is the Steps template that runs it in parallel with the approval's
-Suspend template.
+APPROVAL lasts until a person resumes the Workflow. WINDOW occurs only in Workflows from earlier releases of this
+project.
+"""
+WAIT, WAITING = "wait", "waiting"
+"""Two Argo names that are used while a run waits, for example for an approval.
+
+WAIT is the step that keeps monitoring the cluster. WAITING is the Steps template that runs two things in parallel: that
+step, and the Suspend template for the approval.
 """
 CONTINUE = "continue"
-"""The name of the Workflow step that continues the control-plane or worker rollout after the run was suspended."""
+"""The name of the Workflow step that resumes rolling out the control plane or the workers after a suspension."""
 
 SUSPEND, REASON, KEY, TITLE = OUTPUTS = ("suspend", "reason", "key", "title")
 """The names of the output parameters with which a step asks the Workflow to suspend.
 
-`suspend` is empty, INDEFINITE, or a duration. `title` is the name under which the suspension appears in Argo's graph.
+`suspend` is empty for no suspension, `indefinite` to wait until a person resumes the run, or a duration. `title` is the
+name under which the suspension appears in the Argo UI.
 """
 INDEFINITE = "indefinite"
 RELEASED = "released"

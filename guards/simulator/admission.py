@@ -16,7 +16,10 @@ DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 
 @dataclass(frozen=True, slots=True)
 class Revision:
-    """One stored state of the RolloutPermit. `status` is None after its deletion."""
+    """One version of the RolloutPermit in the simulated API server's history.
+
+    `status` is None if the object was deleted.
+    """
 
     seconds: float
     version: int
@@ -24,7 +27,10 @@ class Revision:
 
 
 class Admission:
-    """The policy and its binding for one Cluster. Without a binding every write is admitted."""
+    """The simulated admission policy that gates one Cluster's machine removals, and its binding.
+
+    Without a binding, every write is admitted.
+    """
 
     def __init__(self, seconds: Callable[[], float]) -> None:
         self._seconds = seconds
@@ -36,7 +42,11 @@ class Admission:
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
-        """The revision that a stalled cache returns. Set it to `cached` to stop cache updates."""
+        """The version of the RolloutPermit that the simulated API server's cache is stuck on. None if the cache updates
+        normally.
+
+        To simulate a stalled cache, set this to the value of `cached`.
+        """
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
 
@@ -78,8 +88,8 @@ class Admission:
         return self._admits(machine_set, covers)
 
     def admits_current(self, pool: Pool, machine_set: str) -> bool:
-        """Return whether the admission policy lets the controller create this MachineSet or make it the latest
-        revision.
+        """Return whether the admission policy lets the MachineDeployment controller switch to this MachineSet, either
+        by creating it or by giving it the highest revision.
         """
         if not self.bound:
             return True

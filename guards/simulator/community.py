@@ -1,7 +1,9 @@
-"""The sidero-community control-plane provider (v0.9).
+"""A simulation of the sidero-community control-plane provider (v0.9).
 
-Each reconcile serves the pre-terminate hook, then creates or deletes at most one Machine once its preflight checks
-pass. Like the siderolabs provider, it never waits for Ready.
+Each reconcile first handles the pre-terminate hook: it removes a deleting Machine's etcd member and releases the hook.
+It then creates or deletes at most one Machine, once its preflight checks pass. Like the siderolabs provider, it never
+waits for a Machine to be Ready.
+
 Source: sidero-community/cluster-api-control-plane-provider-talos, controllers/{scale,preterminate,inplace}.go.
 """
 

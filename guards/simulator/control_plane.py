@@ -1,8 +1,8 @@
 """A simulation of the Talos control-plane provider (CACPPT v0.5.13) during a rollout, normally with maxSurge 0.
 
 It deletes the oldest outdated machine, waits until the object is gone and creates a new one. It then waits for the
-Node, etcd and the end of the boot sequence, but not for Ready, so a starting and a deleting machine overlap (rule G3)
-here too.
+Node, etcd and the end of the boot sequence, but not for Ready. Like the real provider, it may therefore delete the next
+machine while the new one is still starting. Rule G3 tolerates that overlap.
 
 Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,scale,taloscontrolplane_controller}.go.
 """
@@ -15,7 +15,10 @@ from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import State
 
 RETRY = 5.0
-"""Seconds until the provider retries a rejected write. Measured: 1 to 6, however long the rollout was held."""
+"""Seconds until the simulated control-plane provider retries a rejected write.
+
+The real provider was measured at 1 to 6 seconds, no matter how long its writes had been rejected.
+"""
 
 
 def reconcile_control_plane(world: State, pool: Pool) -> None:

@@ -15,7 +15,10 @@ from guards.simulator.records import MachineRecord
 class EtcdMember:
     id: int
     machine: MachineRecord
-    """The member's machine. It stays set after the machine is gone, which makes the member stale."""
+    """The machine that runs this etcd member.
+
+    The field stays set after the machine is deleted. A member whose machine is gone is called stale.
+    """
     name: str
     """The member's name. Empty until the member has started."""
     address: str
@@ -112,7 +115,10 @@ class Etcd:
         return member is None or self._remove(member)
 
     def audit(self, names: Collection[str]) -> None:
-        """Force-remove every started member whose name is not in `names`, as CACPPT's audit does."""
+        """Force-remove every started etcd member whose name is not in `names`.
+
+        This imitates the Talos control-plane provider (CACPPT), which audits the member list in the same way.
+        """
         for member in [m for m in self.members if self.audited and m.name and m.name not in names]:
             self._remove(member)
 
@@ -151,9 +157,10 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Return whether etcd lost quorum only because healthy members were rebooted or deleted through the API.
+        """Return whether reboots and deletes requested through the API are to blame for etcd's loss of quorum.
 
-        If `uids` is not empty, only reboots and deletes of those Machines count.
+        They are if etcd would have kept its quorum with the healthy members that they took down. If `uids` is not
+        empty, only reboots and deletes of those Machines are considered.
         """
         if self.loss is None:
             return False

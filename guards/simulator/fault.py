@@ -72,22 +72,22 @@ class Fault:
     remediates: bool = False
     """True if the run may reboot and delete machines."""
     hung: bool = False
-    """True if the fault's scenario starts with a new machine that hangs.
+    """True if the scenario first makes a new machine hang, and then injects this fault as well.
 
-    In that case `summary` describes only the additional failure, and `story` puts the hang in front of it.
+    The field `summary` does not mention the hang. The property `story` does.
     """
     replicas: int = 0
     """The number of machines that the pool must have, or 0 for any number."""
 
     def under(self, parameters: Mapping[str, str]) -> "Fault":
-        """Return a copy of this fault that is simulated with the given run parameters."""
+        """Return a copy of this fault whose simulated run uses the given run parameters."""
         return replace(self, parameters=parameters)
 
     @property
     def label(self) -> str:
         """Return the fault's summary, followed by its rule ID if it has one.
 
-        The property `story` returns the same text, preceded by "a new machine hangs" if the fault begins that way.
+        Unlike the property `story`, this text leaves out that the scenario may begin with a hung machine.
         """
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
@@ -114,8 +114,9 @@ def in_etcd(world: World, name: str) -> Callable[[], bool]:
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
     """Make the named machine hang after it registers its Node: it keeps booting and never becomes Ready.
 
-    It also leaves etcd, because the real provider would continue the rollout past an etcd member that is merely not
-    Ready. If `heals`, a reboot fixes it; otherwise only a new Machine does.
+    The machine is also taken out of etcd. Otherwise the rollout would not stall, because the real provider continues
+    even if an etcd member's Node is not Ready. If `heals` is true, a reboot fixes the machine; if not, only a new
+    Machine does.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
     world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))

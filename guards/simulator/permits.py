@@ -46,7 +46,7 @@ def patch(world: State, **fields: object) -> None:
 
 
 def override(world: State, target: str, **fields: object) -> None:
-    """Add an operator's override to the simulated RolloutPermit, which opens the gate for `target` (`Kind/name`)."""
+    """Add an operator's override to the simulated RolloutPermit, so that `target` (`Kind/name`) needs no permit."""
     entry = {"by": "alice", "reason": "repair"} | fields
     patch(world, overrides=status(world).get("overrides", {}) | {target: entry})
 

@@ -1,4 +1,7 @@
-"""Simulated etcd faults that trigger the Q rules, which block remediation of a hung control-plane machine."""
+"""Simulated etcd faults that make it unsafe to reboot or delete a hung control-plane machine.
+
+Each fault triggers one of the etcd quorum rules, whose IDs start with `Q-`.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -11,9 +14,9 @@ from guards.simulator.timing import NEVER
 
 
 def _beside(lever: Callable[..., None], *more: str) -> Twist:
-    """Return an etcd fault to inject in addition to a hung control-plane machine.
+    """Return a second fault for a scenario in which one control-plane machine hangs.
 
-    It calls the fault function `lever` on another control-plane machine.
+    The fault breaks etcd on another control-plane machine, by calling the function `lever` for that machine.
     """
     return lambda stage: partial(lever, stage.world, stage.neighbour, *more)
 

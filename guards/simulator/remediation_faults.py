@@ -67,7 +67,7 @@ def _down_before(stage: Stage) -> None:
 def _unreachable(stage: Stage) -> None:
     """Simulate a new machine that hangs, together with an outage of the management cluster's API.
 
-    The outage lasts until 30 s after the machine first counts as stuck (`stuckAfter`).
+    The outage ends 30 s after the machine has been down for long enough to count as stuck.
     """
     heals(stage)
     away = min(stage.stuck_after, 8 * 60)

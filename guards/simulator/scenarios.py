@@ -52,8 +52,8 @@ def commit(world: World) -> None:
 def _one_by_one(world: World) -> None:
     """Simulate upgrading the control plane and then the workers, strictly one machine at a time.
 
-    New control-plane Nodes become Ready almost at once, before the next old machine is deleted. The run therefore never
-    needs rule G3, which tolerates an overlap of the two.
+    Each new control-plane Node becomes Ready almost at once, before the next old machine is deleted. Two machines are
+    thus never down together, not even for the short time that rule G3 would tolerate.
     """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):

@@ -34,10 +34,11 @@ PROVIDER_KINDS = TALOS_KINDS | {"MetalMachine", "MetalMachineTemplate"}
 
 
 class Simulation(World):
-    """A simulated ManagementCluster and Clock in one object. The controllers run while the caller waits.
+    """A simulated management cluster and its clock. The simulated controllers run whenever the caller waits on the
+    clock.
 
-    It rejects any request that guards.kube.access does not list, so a successful rehearsal also validates the exported
-    Role.
+    Any API request that guards.kube.access does not list is rejected. A successful simulated run therefore also shows
+    that the exported RBAC Role is sufficient.
     """
 
     def __init__(self, *, api: str = "v1beta2", remediator: bool = False, **world: Any) -> None:

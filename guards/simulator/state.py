@@ -44,7 +44,7 @@ class State(ABC):
         self.broken: set[str] = set()
         """Names of existing or future Machines that a reboot does not fix."""
         self.virtual: dict[str, str] = {}
-        """The name of the Machine that answers at each virtual IP address."""
+        """Maps each virtual IP address to the name of the Machine that currently holds it."""
         self.reboots: dict[str, list[datetime]] = {}
         """When each machine really rebooted, by Machine UID."""
         self.deletes_by_api: list[str] = []

@@ -43,10 +43,11 @@ class Timings:
     """Time from a change of a watched object to the controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
-        """Return timings with which a machine takes about `starting` seconds to be Ready and `deleting` seconds to be
-        removed.
+        """Return timings scaled so that a machine takes about `starting` seconds to be Ready and `deleting` seconds to
+        be removed.
 
-        Longer times simulate slow hardware, so the stages after the Node has registered are never lengthened.
+        The stages after the Node has registered can be shortened but are never lengthened. A longer start is meant to
+        simulate hardware that is slow to provision and boot.
         """
         up = starting / sum(_middle(getattr(self, step)) for step in STARTING) if starting else 1.0
         down = deleting / sum(_middle(getattr(self, step)) for step in DELETING) if deleting else 1.0

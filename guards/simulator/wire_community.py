@@ -9,7 +9,7 @@ VERSION = "v1beta1"
 
 
 def at_v1beta1(record: Record, older: Object, namespace: str) -> Object:
-    """Convert `older`, the v1alpha3 form of a TalosControlPlane or TalosConfig, to v1beta1."""
+    """Convert a TalosControlPlane or TalosConfig from v1alpha3 to v1beta1. `older` is the v1alpha3 object."""
     item: Object = deepcopy(older) | {"apiVersion": f"{older['apiVersion'].split('/')[0]}/{VERSION}"}
     if isinstance(record, Pool):
         spec = item["spec"]

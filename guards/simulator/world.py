@@ -143,9 +143,10 @@ class World(State):
         self.poke(pool)
 
     def plan(self, name: str, **durations: float) -> None:
-        """Override the step durations, in seconds, of an existing or future machine.
+        """Set how many seconds the lifecycle steps of an existing or future machine take, as in `plan("w-3",
+        drain=300)`.
 
-        NEVER makes it hang at that step.
+        A duration of NEVER makes the machine hang at that step.
         """
         machine = self.machine(name)
         plan = machine.plan if machine else self.plans.get(name) or self.usual_plan(name)

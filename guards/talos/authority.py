@@ -43,10 +43,11 @@ def _unverified() -> ssl.SSLContext:
 
 
 def _judge(certificate: bytes | None, wants: bool | None) -> tuple[NoAnswer, str] | None:
-    """Classify a server by its certificate: a Talos machine in maintenance mode, a server outside this cluster, or None
-    if unclear.
+    """Determine from a server's certificate whether it is a Talos machine in maintenance mode or a server outside this
+    cluster.
 
-    `wants` is whether the server requested a client certificate, or None if that is unknown.
+    Return that category with an explanation, or None if it is unclear. `wants` is whether the server requested a client
+    certificate, or None if that is unknown.
     """
     if certificate is None:
         return None

@@ -35,14 +35,17 @@ MODES = {
     RebootMode.FORCE: RebootRequest.FORCE,
 }
 FORCE_SINCE = (1, 12)
-"""The first Talos version with forced reboots. Older ones treat that mode as the default, which uses kexec."""
+"""The first Talos version that supports the reboot mode FORCE.
+
+Older versions treat it as a default reboot, which uses kexec.
+"""
 
 
 class TalosClient:
-    """A client for one cluster's machines that uses the credential in the file `talosconfig`.
+    """A Talos API client for one cluster's machines. It uses the credential in the file `talosconfig`.
 
-    `now` returns the current time (`guards.kube.ports.Clock.now`), for checking certificates and timestamping query
-    rounds. Once `stop` is set, no more reboots are sent.
+    `now` returns the current time (`guards.kube.ports.Clock.now`). It is used to check certificates and to record when
+    the machines were queried. Once `stop` is set, no more reboot requests are sent.
     """
 
     def __init__(

@@ -44,7 +44,8 @@ class Channel(Protocol):
     def reboot(self, mode: RebootMode) -> None:
         """Send one reboot request and never retry it.
 
-        Raises Refused or Unproven; success does not prove a reboot either.
+        Raise Refused if the machine rejects the request, or Unproven if no definite response arrives. A normal return
+        does not prove that the machine has rebooted.
         """
         ...
 

@@ -1,6 +1,6 @@
 """The Talos API queries sent to one machine, and the parsing of its responses.
 
-Only missing or impossible values are rejected.
+Parsing is lenient: it fails only if a value is missing or impossible.
 """
 
 from collections.abc import Sequence
@@ -80,9 +80,10 @@ async def _hostname(connection: Connection) -> str:
 
 
 async def _boot(connection: Connection) -> tuple[int, timedelta]:
-    """Return the boot time by the machine's clock, and the uptime derived from its CPU time counters.
+    """Return the machine's boot time by its own clock, and its uptime.
 
-    Every CPU second is accounted for in some counter, so this uptime is immune to clock changes.
+    The uptime is the sum of all CPU time counters, divided by the number of CPUs. These counters cover every second
+    since boot and do not depend on the clock, so setting the clock does not change the uptime.
     """
     stat = _one((await SYSTEM_STAT(connection, Empty())).messages)
     if stat.boot_time >= LATEST_BOOT:

@@ -29,16 +29,18 @@ _TELLING = (
 )
 """The reasons why a Talos query can fail, in order of precedence.
 
-If a machine fails differently at several addresses, the reason that comes first in this tuple is reported. So
-UNREACHABLE is reported only if the machine was queried and responded at none of its addresses. An address is ignored if
-an unrelated host responds there, or if there is no route to it (IPv6).
+A machine can fail differently at each of its addresses. The reason that comes first in this tuple is then reported. So
+a machine is UNREACHABLE only if it was queried and responded at none of its addresses.
+
+Two kinds of address are ignored: one at which an unrelated host responds, and one to which there is no route (IPv6).
 """
 
 
 async def ask_all(targets: Sequence[Target], tls: SSLContext, port: int, limits: Limits) -> dict[str, Found]:
-    """Query all targets and return the results by Machine UID.
+    """Query all the given machines in parallel over the Talos API, and return the results by Machine UID.
 
-    The etcd result applies only to control-plane machines.
+    Each result has a part about the machine and a part about etcd. The etcd part applies only to control-plane
+    machines.
     """
     tasks = {t.uid: asyncio.create_task(_Asked(t, targets, tls, port, limits).found()) for t in targets}
     if tasks:
@@ -60,11 +62,12 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """Query all addresses of the target machine in parallel, and return the most relevant result.
+        """Query all addresses of the target machine in parallel, and return one result.
 
-        The machine's own response comes first, then a failure, then a response from a different machine. A failure
-        ranks above the latter because a virtual IP moves to another machine exactly when its owner hangs. Parallel
-        queries keep that other machine from using up the timeout.
+        Return the machine's own response if there is one. Otherwise return a failure, and only as a last resort a
+        response from a different machine. When a machine hangs, its virtual IP moves to another machine, whose response
+        must not hide the failure. The queries run in parallel so that waiting for that other machine cannot use up the
+        timeout.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]
@@ -107,10 +110,10 @@ class _Asked:
         return await about_itself(connection)
 
     def _is_itself(self, machine: Answer) -> bool:
-        """Return whether a response came from the target machine, by comparing its hostname with the target's Node
-        name.
+        """Return whether a Talos API response came from the machine that was queried, and not from another machine.
 
-        If the target has no Node yet, any hostname is accepted except the Node name of another target.
+        The hostname in the response must match the queried machine's Node name. If that machine has no Node yet, any
+        hostname is accepted except another machine's Node name.
         """
         if self.target.node:
             return same_host(machine.hostname, self.target.node)

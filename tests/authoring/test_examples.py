@@ -35,7 +35,9 @@ def inserted_steps(site: Site) -> str:
 
 
 @pytest.mark.thorough
-def test_own_steps_example_adds_hooks_to_the_original_template(own_steps: str, template: dict[str, Any]) -> None:
+def test_example_with_custom_hera_steps_adds_them_as_hooks_to_the_generated_workflow_template(
+    own_steps: str, template: dict[str, Any]
+) -> None:
     built = yaml.safe_load(own_steps)
     hooks = [each["name"] for each in built["spec"]["templates"] if each["name"].startswith("hook-")]
     assert hooks == ["hook-before-rollout-own-etcd-snapshot", "hook-after-machine-own-storage"]
@@ -43,7 +45,9 @@ def test_own_steps_example_adds_hooks_to_the_original_template(own_steps: str, t
 
 
 @pytest.mark.thorough
-def test_own_steps_example_warns_and_adds_no_hooks_in_watch_mode(repository: Path, tmp_path: Path) -> None:
+def test_example_script_for_custom_steps_warns_and_adds_no_hooks_in_watch_mode(
+    repository: Path, tmp_path: Path
+) -> None:
     site = yaml.safe_load((repository / "rollout.yaml").read_text()) | {"enforce": False}
     (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site))
     command = [sys.executable, str(repository / "examples/own_steps.py")]

@@ -115,7 +115,9 @@ def test_invalid_check_value_is_reported_with_line_number(tmp_path: Path, check:
         query(url="http://prometheus", secret="token"),
     ],
 )
-def test_check_with_conflicting_or_forbidden_settings_is_rejected(tmp_path: Path, check: dict) -> None:
+def test_config_fails_to_load_if_a_health_check_has_conflicting_or_forbidden_settings(
+    tmp_path: Path, check: dict
+) -> None:
     with pytest.raises(SiteError, match=r"rollout.yaml:\d+: checks\[0\]"):
         loaded(tmp_path, check)
 
@@ -138,7 +140,7 @@ def test_check_with_conflicting_or_forbidden_settings_is_rejected(tmp_path: Path
         query(query="absent(errors > 5)"),
     ],
 )
-def test_valid_checks_that_are_able_to_pass_are_accepted(tmp_path: Path, check: dict) -> None:
+def test_config_file_with_a_valid_health_check_loads_without_error(tmp_path: Path, check: dict) -> None:
     assert [each.name for each in loaded(tmp_path, check).checks] == ["a"]
 
 
@@ -215,7 +217,7 @@ def test_allow_empty_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: 
     assert [each.source.allow_empty for each in checks] == [False, True]
 
 
-def test_health_check_with_allow_empty_gets_rbac_to_get_its_target_namespace_and_no_other(tmp_path: Path) -> None:
+def test_health_check_with_allow_empty_may_read_only_the_namespace_object_that_it_targets(tmp_path: Path) -> None:
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
     roles = [each for each in rbac.build(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE)]

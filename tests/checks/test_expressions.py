@@ -47,7 +47,7 @@ def test_expression_that_evaluates_to_true_passes(text: str) -> None:
         "object.status.conditions",
     ],
 )
-def test_false_erroring_or_non_boolean_expression_does_not_pass(text: str) -> None:
+def test_health_check_fails_if_its_cel_expression_is_false_raises_an_error_or_is_not_a_boolean(text: str) -> None:
     assert Expression(text).objection(OBJECT, NOW)
 
 
@@ -57,7 +57,7 @@ def test_a_failure_names_the_values_that_the_expression_reads() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "object.status ==", "status.phase == 'x'", "healthy(object)", "1 + 1", "now > 1"])
-def test_invalid_syntax_names_and_types_are_detected_statically(text: str) -> None:
+def test_cel_expression_with_a_syntax_error_unknown_name_or_wrong_type_is_invalid_before_evaluation(text: str) -> None:
     assert why_invalid(text)
 
 

@@ -68,13 +68,15 @@ def test_small_objects_are_listed_with_the_maximum_page_size(server: Paginated) 
     assert (server.check().state, server.limits) == (State.PASSING, [50, 50, 50])
 
 
-def test_page_size_recovers_after_a_large_object(server: Paginated) -> None:
+def test_list_page_size_shrinks_for_a_large_object_and_grows_back_afterwards(server: Paginated) -> None:
     server.sizes = [3 * MIB, *[100] * 200]
     assert server.check().state is State.PASSING
     assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 50, 50, 50]
 
 
-def test_oversized_page_is_never_parsed(server: Paginated, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_list_response_above_the_page_size_limit_is_discarded_without_being_parsed(
+    server: Paginated, monkeypatch: pytest.MonkeyPatch
+) -> None:
     parsed: list[int] = []
     monkeypatch.setattr(answers, "parse", lambda data: parsed.append(len(data)) or json.loads(data))
     server.sizes = [*[KIB] * 50, *[150 * KIB] * 50]

@@ -73,7 +73,9 @@ OTHER_LIST = {"apiVersion": "example.org/v1", "kind": "BackupList", "metadata": 
     ],
     ids=["forbidden", "no CRD", "invalid selector", "half a list", "resource of another kind", "no items"],
 )
-def test_allow_empty_does_not_pass_on_api_error(source: Source, script: list) -> None:
+def test_check_that_allows_an_empty_list_does_not_pass_when_listing_the_objects_fails(
+    source: Source, script: list
+) -> None:
     source.script = script
     assert source.evaluator(volumes(allow_empty=True))().state is not State.PASSING
 
@@ -108,7 +110,7 @@ def test_allow_empty_requires_the_namespace_to_exist(source: Source, answer: byt
 
 
 @pytest.mark.thorough
-def test_request_timeout_gives_unknown_state(source: Source) -> None:
+def test_check_result_is_unknown_if_the_api_request_times_out(source: Source) -> None:
     source.script = [source.hold]
     assert source.evaluator(volumes(), timeout=0.3)().state is State.UNKNOWN
 
@@ -158,7 +160,7 @@ def test_token_is_not_sent_to_server_with_untrusted_certificate(source: Source) 
     assert (source.evaluator(volumes())().state, source.seen) == (State.UNKNOWN, [])
 
 
-def test_cluster_api_admin_kubeconfig_secret_is_rejected(source: Source) -> None:
+def test_check_fails_without_connecting_if_it_is_given_cluster_apis_admin_kubeconfig_secret(source: Source) -> None:
     source.secrets["homelab-kubeconfig", KEY] = source.kubeconfig()
     assert (source.evaluator(volumes(secret="homelab-kubeconfig"))().state, source.connections) == (State.FAILING, [])
 
@@ -176,7 +178,7 @@ def test_check_fails_after_its_kubeconfig_is_replaced_by_one_with_excessive_perm
 
 
 @pytest.mark.parametrize(("kind", "resource"), [("Secret", "x"), ("ConfigMap", "secrets")])
-def test_object_check_on_secrets_is_rejected(kind: str, resource: str) -> None:
+def test_defining_a_health_check_that_reads_secrets_raises_value_error(kind: str, resource: str) -> None:
     with pytest.raises(ValueError, match="Secrets"):
         ObjectCheck("v1", kind, resource, "true")
 

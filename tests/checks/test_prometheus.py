@@ -87,7 +87,7 @@ def test_check_fails_on_partial_query_result_and_names_the_field_or_header_that_
         ({}, {"M3-Returned-Data-Limited": M3_LIMITED.replace("true", "false"), "X-RateLimit-Limit": "100"}),
     ],
 )
-def test_complete_result_passes_when_partial_result_markers_are_unset(fields: dict, headers: dict) -> None:
+def test_check_passes_if_the_prometheus_response_is_not_flagged_as_partial(fields: dict, headers: dict) -> None:
     answer = Response(200, headers, json.dumps(vector("1") | fields).encode())
     assert prometheus.judge(answer, "url").state is State.PASSING
 
@@ -123,12 +123,12 @@ def test_missing_secret_fails_check_without_sending_a_query(source: Source, chec
     assert (source.evaluator(check)().state, source.connections) == (State.FAILING, [])
 
 
-def test_closed_connection_gives_unknown_state(source: Source, check: PrometheusCheck) -> None:
+def test_check_result_is_unknown_if_prometheus_closes_the_connection(source: Source, check: PrometheusCheck) -> None:
     source.on_connection = lambda connection: None
     assert source.evaluator(check)().state is State.UNKNOWN
 
 
-def test_oversized_result_fails(source: Source, check: PrometheusCheck) -> None:
+def test_prometheus_check_fails_if_the_query_response_is_too_large(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1") | {"padding": "x" * 2 * 1024 * 1024})]
     outcome = source.evaluator(check)()
     assert (outcome.state, "aggregate" in outcome.seen) == (State.FAILING, True)
@@ -142,7 +142,7 @@ def test_x_scope_orgid_header_is_sent_only_if_a_tenant_is_configured(source: Sou
 
 
 @pytest.mark.parametrize("tenant", ["a\r\nAuthorization: x", "a\n", "a b", "a/b", "ä", "a|", "{{x}}", "a" * 151])
-def test_invalid_tenant_in_a_parameter_is_rejected(tenant: str) -> None:
+def test_parsing_a_prometheus_check_raises_value_error_if_its_tenant_id_is_invalid(tenant: str) -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q", "tenant": tenant}}
     with pytest.raises(ValueError, match="not a tenant ID"):
         decode(json.dumps([row]))

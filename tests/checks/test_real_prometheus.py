@@ -117,7 +117,7 @@ def test_documented_query_that_counts_healthy_replicas_fails_if_a_series_is_miss
     assert states == [State.PASSING, State.FAILING, State.FAILING]
 
 
-def test_placement_group_query_fails_during_a_backfill(server: Server) -> None:
+def test_documented_ceph_query_fails_unless_all_placement_groups_are_clean(server: Server) -> None:
     pool = 'ceph_pg_total{{pool_id="{0}"}} 32\nceph_pg_clean{{pool_id="{0}"}} {1}\n'
     states = []
     for metrics in (pool.format(1, 32) + pool.format(2, 32), pool.format(1, 32) + pool.format(2, 31), ""):

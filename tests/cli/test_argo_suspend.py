@@ -56,7 +56,7 @@ def test_stop_clears_suspend_and_sets_shutdown_in_one_write(lab: Enforced, befor
     assert sum(each.startswith("PUT") and "/workflows/" in each for each in lab.seen) == 1
 
 
-def test_approve_is_refused_until_spec_suspend_is_cleared_by_patch(lab: Enforced) -> None:
+def test_approve_command_is_refused_while_the_workflow_has_spec_suspend_set(lab: Enforced) -> None:
     key = wait_for_approval(lab)
     set_spec(lab, suspend=True)
     refused = lab.cli("approve")

@@ -113,7 +113,9 @@ def test_doctor_reports_unknown_if_controller_config_is_unreadable(
 
 
 @pytest.mark.thorough
-def test_doctor_flags_objects_applied_without_the_instance_id(run: Run, cluster: Installation, folder: Path) -> None:
+def test_doctor_reports_applied_argo_objects_that_lack_the_configured_controller_instance_id(
+    run: Run, cluster: Installation, folder: Path
+) -> None:
     cluster.objects.append(backstop.cron_workflow(load(folder / "rollout.yaml")))
     set_instance_id(folder, "platform", backstop=True)
     rows = [(result, seen.split()[0]) for result, seen in check(run, cluster, folder, "argo-instance")]
@@ -186,7 +188,7 @@ def test_doctor_reports_an_argo_controller_that_uses_zstd_compression_or_node_st
 
 
 @pytest.mark.thorough
-def test_doctor_fails_if_argo_workflow_defaults_set_on_exit_and_the_installed_template_has_none(
+def test_doctor_fails_if_argo_workflow_defaults_add_an_exit_handler_to_a_template_that_has_none(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
     configure(cluster, defaults(onExit="notify"))

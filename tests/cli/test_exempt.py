@@ -45,7 +45,7 @@ def write_site(folder: Path, **exempt: object) -> None:
 
 
 @pytest.mark.parametrize("pool", KEYS)
-def test_status_explain_and_plan_report_no_hold_or_max_surge_error_for_an_exempt_pool(
+def test_status_explain_and_plan_do_not_report_an_exempt_pool_as_blocked_or_its_max_surge_as_wrong(
     lab: Enforced, run: Run, folder: Path, pool: str
 ) -> None:
     exempt(lab, pool)
@@ -73,7 +73,7 @@ def test_brake_names_the_exempt_pool_that_it_skips(lab: Enforced, pool: str, pau
 
 @pytest.mark.parametrize("others", [True, False])
 @pytest.mark.parametrize("strategy", [{"strategy": "OnDelete"}, {"max_surge": 1}])
-def test_plan_predicts_the_runs_result_for_a_pool_with_on_delete_strategy_or_max_surge_1(
+def test_plan_predicts_whether_a_run_will_refuse_a_pool_that_uses_on_delete_or_max_surge_1(
     lab: Enforced, strategy: dict[str, Any], others: bool
 ) -> None:
     for name, value in strategy.items():

@@ -49,7 +49,7 @@ def test_rbac_trigger_and_policy_are_exported_for_new_control_plane_kind(done: d
     assert "pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme" in policy
 
 
-def test_doctor_accepts_newly_registered_control_plane_kind_but_flags_its_wrong_service_account(
+def test_doctor_recognizes_an_added_control_plane_kind_and_reports_its_providers_wrong_service_account(
     done: dict[str, Any],
 ) -> None:
     rows = json.loads(done["doctor"]["stdout"])["checks"]
@@ -58,7 +58,7 @@ def test_doctor_accepts_newly_registered_control_plane_kind_but_flags_its_wrong_
     assert [each["result"] for each in rows if each["check"] == "clusters" and KIND in each["seen"]] == ["good"]
 
 
-def test_plan_and_verify_read_new_control_plane_kind(done: dict[str, Any]) -> None:
+def test_plan_and_verify_support_a_new_control_plane_kind_once_its_adapter_is_registered(done: dict[str, Any]) -> None:
     assert KIND in [pool["kind"] for pool in json.loads(done["plan"]["stdout"])["pools"]]
     (cluster,) = json.loads(done["plan --git"]["stdout"])["clusters"]
     assert [pool["kind"] for pool in cluster["pools"]] == [KIND]

@@ -75,7 +75,7 @@ def test_cli_does_not_claim_that_the_gate_blocks_the_rollout_if_the_gate_is_inac
 
 
 @pytest.mark.thorough
-def test_status_shows_the_gate_as_unverified_to_a_user_without_update_permission(
+def test_status_reports_the_gate_as_unverified_if_the_user_lacks_the_permission_to_test_it(
     lab: Enforced, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab.commit(FIRST)
@@ -118,7 +118,7 @@ def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_
 
 
 @pytest.mark.thorough
-def test_reason_shown_for_a_blocked_pool_depends_on_whether_the_active_run_covers_that_pool(lab: Enforced) -> None:
+def test_reason_shown_for_a_blocked_pool_depends_on_whether_the_active_run_rolls_out_that_pool(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.commit(SECOND)
@@ -164,7 +164,7 @@ def test_cli_suggests_gate_open_and_not_submit_when_more_machines_are_down_than_
     assert lab.outdated(FIRST) == [down[1], healthy], "the controller removes one replica per write"
 
 
-def test_status_never_mistakes_the_text_of_a_clusters_hold_annotation_for_a_command_to_suggest(lab: Enforced) -> None:
+def test_status_does_not_suggest_a_kubectl_command_found_in_the_text_of_a_hold_annotation(lab: Enforced) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "kubectl drain is running; wait"
     lab.person.touch(lab.person.cluster)
     lab.commit(FIRST)
@@ -174,7 +174,9 @@ def test_status_never_mistakes_the_text_of_a_clusters_hold_annotation_for_a_comm
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("live", [True, False])
-def test_stop_suggests_pausing_only_if_gate_is_inactive(lab: Enforced, live: bool) -> None:
+def test_stop_command_suggests_pausing_cluster_api_only_if_the_admission_gate_is_not_in_effect(
+    lab: Enforced, live: bool
+) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.person.admission.bound = live

@@ -81,7 +81,7 @@ def test_plan_lists_the_hooks(run: Run, cluster: Installation) -> None:
     assert line in " ".join(run("plan").stdout.split())
 
 
-def test_doctor_accepts_the_installed_hooks(run: Run, cluster: Installation) -> None:
+def test_doctor_reports_no_problem_if_the_configured_hooks_are_installed(run: Run, cluster: Installation) -> None:
     assert [line for line in run("doctor").stdout.splitlines() if line[0] not in "✔ "] == []
 
 

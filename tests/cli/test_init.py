@@ -240,7 +240,7 @@ def test_init_offers_to_exempt_a_pool_with_an_unsupported_strategy_and_export_ac
 
 
 @pytest.mark.thorough
-def test_install_bundle_is_not_exported_if_crd_is_missing(
+def test_install_kustomization_is_not_exported_if_init_finds_no_rollout_permit_crd(
     init: Run, run: Run, cluster: Installation, folder: Path
 ) -> None:
     """Without the RolloutPermit CRD, applying overlay/install would create a policy binding without
@@ -283,7 +283,9 @@ def test_install_crd_succeeds_only_once_crd_is_established(
 
 
 @pytest.mark.thorough
-def test_forbidden_crd_creation_leaves_no_config_file(init: Run, cluster: Installation, folder: Path) -> None:
+def test_init_writes_no_config_file_if_the_user_may_not_create_the_crd(
+    init: Run, cluster: Installation, folder: Path
+) -> None:
     cluster.remove("CustomResourceDefinition", "rolloutpermits")
     cluster.replies[CRDS] = status(403, "forbidden")
     assert init("--install-crd").exit_code == Exit.FORBIDDEN

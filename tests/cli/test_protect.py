@@ -38,7 +38,7 @@ def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
         ({}, {"enforce": True, "clusterApiUser": "a' || true"}, "clusterApiUser.*a Kubernetes user name"),
     ],
 )
-def test_config_is_rejected_if_protect_is_set_without_enforce_or_if_cluster_api_user_is_invalid(
+def test_loading_the_config_fails_for_protect_without_enforce_or_for_an_invalid_cluster_api_user(
     tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str
 ) -> None:
     with pytest.raises(SiteError, match=problem):

@@ -127,7 +127,7 @@ def test_commands_name_unsupported_control_plane_kind(
     assert registry.unsupported("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
 
 
-def test_for_a_cluster_class_the_suggested_strategy_edits_target_the_template_and_the_cluster_topology() -> None:
+def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_template_and_topology() -> None:
     cluster = {"spec": {"topology": {"version": "v1.35.0"}}}
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
     pool = {"apiVersion": "x/v1beta2", "metadata": {"name": "a-x7k2p", "labels": labels}, "spec": {"replicas": 3}}
@@ -142,7 +142,7 @@ def test_for_a_cluster_class_the_suggested_strategy_edits_target_the_template_an
 
 
 @pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 3), ("other", 3)])
-def test_rehearse_supports_community_talos_provider_but_refuses_kubeadm_and_unsupported_ones(
+def test_rehearse_simulates_the_community_talos_provider_but_exits_3_for_kubeadm_or_other_providers(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:
     offline(run, folder, provider)

@@ -131,7 +131,7 @@ def test_invalid_rehearse_options_exit_2_with_a_hint(run: Run, snapshot: Path, f
 
 
 @pytest.mark.thorough
-def test_fault_is_injected_into_the_named_pool(run: Run, snapshot: Path) -> None:
+def test_rehearse_injects_the_fault_into_the_pool_selected_with_the_only_flag(run: Run, snapshot: Path) -> None:
     result = run("rehearse", "--snapshot", str(snapshot), "--only", "gpu", "--fault", "second-failure@workers")
     assert result.exit_code == 3
     assert "2 machines are not Ready (gpu-2, gpu-3), 1 allowed" in " ".join(result.stdout.split())

@@ -66,7 +66,7 @@ def test_plan_estimates_duration_from_the_previous_rollout(on: Type, cluster: Cl
 
 
 @pytest.mark.thorough
-def test_explain_ends_with_the_suggested_command(on: Type) -> None:
+def test_explain_prints_what_the_rollout_waits_for_and_then_the_command_to_run_next(on: Type) -> None:
     lines = on("explain").stdout.splitlines()
     assert lines[0].startswith("control-plane: waiting for TalosControlPlane homelab-cp")
     assert lines[1:] == ["  capi-rollout submit --cluster homelab --watch"]

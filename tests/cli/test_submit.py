@@ -160,7 +160,7 @@ def test_missing_workflow_template_exits_with_code_78(on: Run, api: FakeApi) -> 
     assert "Next: kubectl apply -k overlay/management/argo-workflows" in result.stderr
 
 
-def test_parameter_unknown_to_the_installed_template_is_rejected(on: Run, api: FakeApi) -> None:
+def test_submit_exits_78_if_given_a_parameter_that_the_installed_workflow_template_lacks(on: Run, api: FakeApi) -> None:
     """`submit` must reject a parameter that the WorkflowTemplate lacks, because Argo would silently ignore it."""
     api.template["spec"] = {"arguments": {"parameters": [{"name": "clusterName"}, {"name": "clusterNamespace"}]}}
     result = on("submit", "--scope", "workers")

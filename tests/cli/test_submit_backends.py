@@ -130,7 +130,7 @@ def test_http_redirect_from_argo_server_does_not_cause_a_second_workflow_creatio
     assert (run("submit").exit_code, len(argo.posts())) == (69, 1)
 
 
-def test_submit_via_argo_server_prints_the_server_url_and_a_notice_about_the_watch_flag(
+def test_submit_via_argo_server_prints_its_url_and_says_that_the_watch_flag_needs_the_kubernetes_api(
     argo: FakeArgoServer, run: Run
 ) -> None:
     argo.course = [PENDING, DONE]

@@ -125,7 +125,7 @@ def basics(management: Management, applied: None) -> set[Right]:
     return rights(management, "nobody-special", CLUSTERS)
 
 
-def test_every_exported_service_account_has_a_list_of_expected_permissions(everything: Site) -> None:
+def test_permission_tests_cover_every_exported_service_account(everything: Site) -> None:
     exported = {each["metadata"]["name"] for each in rbac.build(everything) if each["kind"] == "ServiceAccount"}
     assert exported == set(ACCOUNTS) == {account for account, _ in TABLE}
 

@@ -161,7 +161,7 @@ def let_go(management: Management, lab: str) -> None:
 
 
 @pytest.mark.plays.with_args(late_nodes)
-def test_run_fails_as_soon_as_two_new_nodes_are_not_ready_and_no_old_machine_is_still_deleting(played: Breach) -> None:
+def test_run_fails_as_soon_as_two_new_nodes_are_not_ready_at_the_same_time(played: Breach) -> None:
     """The run fails when no Machine is deleting and two are not Ready, long before the provider deletes the third
     Machine.
     """

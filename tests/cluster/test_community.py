@@ -110,7 +110,7 @@ def test_machine_is_outdated_if_its_talos_config_has_other_image_factory_setting
         assert differences(watching.poll(watching.kinds)) == set()
 
 
-def test_runner_role_can_read_the_provider_event_that_reports_a_deletion_held_for_etcd_quorum(kubeconfig: Path) -> None:
+def test_run_may_read_the_event_in_which_the_provider_says_that_etcd_quorum_delays_a_deletion(kubeconfig: Path) -> None:
     lab = Lab(kubeconfig)
     world = lab.simulated()
     world.change("homelab-cp", config="2")
@@ -136,7 +136,7 @@ def test_runner_role_can_read_the_provider_event_that_reports_a_deletion_held_fo
         assert [each.stage for each in observer(lab, client).poll().pools[0].deletions] == ["quorum-hold", None, None]
 
 
-def test_gate_blocks_the_start_of_a_machines_removal_but_lets_the_provider_finish_one_that_has_begun(lab: Lab) -> None:
+def test_gate_blocks_a_new_machine_removal_but_lets_the_provider_finish_one_in_progress(lab: Lab) -> None:
     def delete(target: str, user: str = PROVIDER) -> Answer:
         return lab.send("DELETE", lab.capi(target), user=user, dry_run="All")
 

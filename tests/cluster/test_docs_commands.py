@@ -13,7 +13,9 @@ QUESTION = re.compile(r"(?:^|`)(kubectl (?:-n \S+ )?(?:get|describe) [^`|#>\n]+)
 ONLY_AN_EXAMPLE = re.compile(r"NotFound|doesn't have a resource type")
 
 
-def test_every_documented_kubectl_query_is_accepted(management: Management) -> None:
+def test_every_kubectl_get_or_describe_command_in_the_docs_is_valid_on_a_real_api_server(
+    management: Management,
+) -> None:
     asked = {each.strip() for page in (ROOT / "docs").glob("*.md") for each in QUESTION.findall(page.read_text())}
     assert len(asked) > 20
     answers = {each: management.run(*shlex.split(each), check=False) for each in sorted(asked)}

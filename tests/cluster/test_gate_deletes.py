@@ -93,7 +93,7 @@ def test_permitted_overridden_or_exempt_delete_is_admitted(gate: Gate, name: str
     assert answer.code in (200, 202), answer.message
 
 
-def test_policy_that_blocks_machine_deletes_also_rejects_an_unpermitted_etcd_leave_or_worker_removal(
+def test_policy_that_gates_machine_deletes_also_denies_leaving_etcd_or_removing_a_worker_without_permit(
     gate: Gate,
 ) -> None:
     assert {HELD[name].play(gate).code for name in ("leaving etcd", "removing a worker")} == {403}
@@ -105,7 +105,7 @@ def test_response_to_a_dry_run_probe_shows_whether_the_gate_checks_machine_delet
     assert [(each.code, GATES_DELETE in each.message) for each in (gate.probe(), talos)] == [(422, True), (422, False)]
 
 
-def test_policy_is_stored_unchanged_and_has_no_type_warnings(gate: Gate) -> None:
+def test_api_server_stores_the_admission_policy_unchanged_and_reports_no_type_warnings(gate: Gate) -> None:
     assert gate.must("GET", path_of(gate.policy))["spec"] == gate.policy["spec"]
     status = wait_for("type checking", lambda: gate.must("GET", path_of(gate.policy))["status"])
     assert status["typeChecking"] == {}

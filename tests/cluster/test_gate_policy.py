@@ -217,7 +217,9 @@ def gate(management: Management) -> Iterator[Gate]:
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", HELD)
-def test_policy_rejects_gated_writes_without_a_valid_permit_or_override(gate: Gate, name: str, version: str) -> None:
+def test_admission_policy_rejects_a_machine_removal_that_has_no_valid_permit_or_override(
+    gate: Gate, name: str, version: str
+) -> None:
     answer = HELD[name].play(gate, version)
     assert (answer.code, "held by capi-rollout" in answer.message) == (403, True), answer.message
 
@@ -266,7 +268,7 @@ def test_rejection_message_ends_with_a_valid_submit_command(
     assert (verb, {name: given[name] for name in wanted}) == ("submit", wanted)
 
 
-def test_dry_run_probe_of_the_policy_is_rejected_even_while_the_gate_is_open(gate: Gate) -> None:
+def test_dry_run_write_that_tests_whether_the_policy_is_active_is_rejected_even_with_the_gate_open(gate: Gate) -> None:
     gate.set_status(override("Cluster/a"))
     assert gate.probe().code == 422
 
@@ -322,7 +324,7 @@ def test_command_suggested_for_deleting_one_replacement_record_keeps_the_other_r
     assert gate.must("GET", gate.status_path)["status"] == status | {"replacements": {"w-2": record}}
 
 
-def test_reapplying_the_rollout_permit_keeps_its_status_and_kubectl_shows_it(
+def test_rollout_permit_status_is_still_shown_by_kubectl_get_after_its_manifest_is_applied_again(
     gate: Gate, management: Management
 ) -> None:
     gate.set_status({"run": "argo/r", "message": "next: cp-1"} | override("Cluster/a"))
@@ -331,7 +333,9 @@ def test_reapplying_the_rollout_permit_keeps_its_status_and_kubectl_shows_it(
     assert [text for text in ("argo/r", "next: cp-1", "alice") if text not in table] == []
 
 
-def test_policy_and_bindings_are_stored_unchanged_without_type_warnings(gate: Gate) -> None:
+def test_api_server_stores_the_gates_admission_policy_and_bindings_unchanged_and_without_type_warnings(
+    gate: Gate,
+) -> None:
     for each in (gate.policy, *gate.bindings):
         assert gate.must("GET", path_of(each))["spec"] == each["spec"]
     status = wait_for("type checking", lambda: gate.must("GET", path_of(gate.policy))["status"])
@@ -368,7 +372,7 @@ def test_rejection_increments_the_metrics_that_the_alert_uses(gate: Gate, manage
     assert (after[0] - before[0], after[1] > before[1]) == (1, True)
 
 
-def test_missing_rollout_permit_blocks_only_its_cluster_until_the_gate_is_disabled(
+def test_admission_policy_blocks_writes_only_for_the_cluster_whose_rollout_permit_is_missing(
     gate: Gate, management: Management
 ) -> None:
     with gated(management) as own:
@@ -386,7 +390,9 @@ def test_missing_rollout_permit_blocks_only_its_cluster_until_the_gate_is_disabl
 
 
 @pytest.mark.deep
-def test_gate_disabled_label_unblocks_finalizer_removal_in_a_terminating_namespace(management: Management) -> None:
+def test_disabling_the_gate_by_label_allows_removing_machine_finalizers_in_a_terminating_namespace(
+    management: Management,
+) -> None:
     with gated(management) as own:
         own.create("Machine", "kept", finalizers=["example.org/keep"])
         finalize = {"metadata": {"finalizers": None}}

@@ -260,7 +260,9 @@ def test_pool_deletion_or_scale_down_is_admitted_if_it_is_harmless_overridden_or
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
-def test_disabling_each_cel_clause_of_the_protection_policy_flips_its_admission_result(gate: Gate, name: str) -> None:
+def test_disabling_any_cel_clause_of_the_protection_policy_changes_whether_a_request_is_admitted(
+    gate: Gate, name: str
+) -> None:
     (clause, replacement), policy = CLAUSES[name], gate.protection[name.startswith("subresource")]
     case, text = (REJECTED | ADMITTED)[name], json.dumps(policy)
     assert text.count(clause) == 1
@@ -298,7 +300,7 @@ def test_protection_policies_are_stored_unchanged_and_have_no_cel_type_warnings(
         assert status["typeChecking"] == {}
 
 
-def test_the_requests_of_clusterctl_move_are_admitted(management: Management) -> None:
+def test_pool_deletion_protection_lets_clusterctl_move_delete_the_pools(management: Management) -> None:
     """Replays `deleteSourceObject` of clusterctl 1.14: replace the annotations, delete, remove the finalizers."""
     annotate = [{"op": "add", "path": "/metadata/annotations", "value": {FOR_MOVE: ""}}]
     with protected(management) as own:
@@ -312,7 +314,7 @@ def test_the_requests_of_clusterctl_move_are_admitted(management: Management) ->
             until(lambda where=where: own.send("GET", where), 404)
 
 
-def test_protection_is_configured_by_the_rollout_permit_and_rejects_deletes_if_it_is_missing(
+def test_policy_against_deleting_pools_takes_its_settings_from_the_rollout_permit_and_fails_closed(
     management: Management,
 ) -> None:
     with protected(management, {"controlPlane": True}) as own:

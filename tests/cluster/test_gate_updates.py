@@ -39,7 +39,7 @@ def test_starting_an_in_place_update_needs_a_permit_or_override(gate: Gate) -> N
         assert gate.attempt("machines/a", START).code == 200
 
 
-def test_machine_writes_need_no_permit_once_its_in_place_update_has_started(gate: Gate) -> None:
+def test_machine_can_be_modified_without_a_permit_once_its_in_place_update_has_started(gate: Gate) -> None:
     gate.set_status({})
     gate.create("Machine", "updating", annotations={UPDATE: ""})
     steps: list[Object] = [

@@ -79,7 +79,7 @@ def first_object(tree: Path, name: str) -> Object:
 
 
 @pytest.mark.parametrize(("crd", "policy"), [("old", "old"), ("old", "new"), ("new", "old")])
-def test_gate_probe_reports_an_outdated_installation_until_both_the_crd_and_the_policy_are_upgraded(
+def test_check_of_the_installed_gate_reports_a_crd_or_admission_policy_from_an_earlier_release(
     installation: Installation, crd: str, policy: str
 ) -> None:
     installation.use(crd, policy)

@@ -52,7 +52,7 @@ def test_host_network_is_unchanged_by_creating_and_deleting_the_namespace() -> N
     assert not namespace.exists()
 
 
-def test_running_cluster_configures_only_its_own_network_namespace(local: Management) -> None:
+def test_local_test_cluster_changes_network_settings_only_in_its_own_network_namespace(local: Management) -> None:
     name = f"isolation-{os.getpid()}"  # the first pod creates the bridge
     local.kubectl("run", name, f"--image={local.image}", "--restart=Never", "--rm", "--attach")
     ours = {BRIDGE, POD_CIDR, f"{TALOS_SUBNET}.0.0/16", f"{NODE_IP}:6443"}

@@ -97,7 +97,7 @@ def braked(management: Management, lab: str) -> Braked:
 
 
 @pytest.mark.plays.with_args(braked)
-def test_watch_command_with_arm_brake_flag_pauses_after_two_deletions_and_release_command_resumes(
+def test_watch_with_the_arm_brake_flag_pauses_an_unsafe_rollout_before_a_third_machine_is_deleted(
     played: Braked,
 ) -> None:
     assert played.exit == 3, played.said

@@ -85,7 +85,7 @@ def test_documented_override_commands_open_and_close_the_gate_for_workers(
         assert gate(lab)["state"] == "live"
 
 
-def test_documented_override_commands_admit_one_control_plane_machine_each(
+def test_each_documented_gate_override_command_lets_exactly_one_control_plane_machine_be_replaced(
     management: Management, tmp_path: Path
 ) -> None:
     with provisioned(management, tmp_path, {CP: 3}) as lab:

@@ -97,7 +97,7 @@ def test_run_does_not_wait_for_the_active_run_of_a_different_cluster(first: Run,
     assert (first.phase, second.phase, other.phase) == ("Running", "Pending", "Running")
 
 
-def test_queued_run_finds_the_cluster_converged_after_the_first_run_ends(
+def test_queued_run_has_nothing_to_roll_out_after_the_first_run_has_finished_the_rollout(
     management: Management, first: Run, second: Run
 ) -> None:
     release(management)

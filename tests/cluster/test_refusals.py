@@ -130,7 +130,7 @@ CASES: dict[str, tuple[tuple[str, str], Object, Object, str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_preflight_refuses_unsafe_strategy_size_or_hold_with_code_3(
+def test_preflight_exits_3_for_an_unsafe_strategy_a_too_small_control_plane_or_the_hold_annotation(
     management: Management, talos: str, case: str
 ) -> None:
     target, change, back, sentence = CASES[case]
@@ -206,7 +206,7 @@ def test_paused_machine_deployments_are_refused_as_paused_not_as_parallel_rollou
     assert f"MachineDeployment {NAME}-more is paused" in said
 
 
-def test_unserved_infrastructure_kind_is_not_reported_as_a_missing_permission(
+def test_infrastructure_kind_unknown_to_the_api_server_is_not_reported_as_a_missing_permission(
     management: Management, talos: str
 ) -> None:
     """The unknown kind causes no error either.
@@ -221,7 +221,7 @@ def test_unserved_infrastructure_kind_is_not_reported_as_a_missing_permission(
     assert set(re.findall(r"\[([-a-z]+)\]", said)) == {"paused"}
 
 
-def test_preflight_refuses_a_cluster_wide_budget_when_both_scopes_are_outdated(
+def test_preflight_refuses_a_shared_budget_when_both_control_plane_and_workers_are_outdated(
     management: Management, talos: str
 ) -> None:
     """The Cluster is paused instead of its pools, because a paused pool does not count as rolling."""
@@ -299,7 +299,7 @@ def test_submit_error_names_the_missing_workflow_template_or_kubeconfig_context(
     assert "nope" in context.stderr
 
 
-def test_api_server_accepts_the_workflow_of_submit_in_a_server_side_dry_run(management: Management) -> None:
+def test_submit_with_server_side_dry_run_succeeds_against_a_real_api_server(management: Management) -> None:
     done = management.workflows("submit", "--cluster", NAME, "--dry-run", "server", "-o", "name")
     assert done.returncode == 0, done.stderr
     assert done.stdout.startswith("workflow.argoproj.io/capi-")
@@ -346,7 +346,9 @@ def test_submit_without_permission_exits_with_code_77(management: Management, le
     assert "not permitted: get workflowtemplates.argoproj.io in namespace argo" in done.stderr
 
 
-def test_cluster_without_machine_deployments_refuses_only_scope_workers(management: Management, talos: str) -> None:
+def test_workers_only_run_is_refused_if_the_cluster_has_no_machine_deployment(
+    management: Management, talos: str
+) -> None:
     """This test must run last, because it deletes the shared cluster's MachineDeployment."""
     management.kubectl("delete", *MD)
     gone = f"cluster.x-k8s.io/cluster-name={NAME},!cluster.x-k8s.io/control-plane"

@@ -82,7 +82,7 @@ def member_gone(management: Management, lab: str) -> Etcd:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(member_gone)
-def test_stuck_machine_outside_etcd_is_rebooted_then_deleted(played: Etcd) -> None:
+def test_stuck_machine_that_is_not_an_etcd_member_is_rebooted_and_then_deleted(played: Etcd) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.condition["status"] == "False"
     assert played.reboots == {played.stuck: 1}

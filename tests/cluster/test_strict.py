@@ -114,7 +114,7 @@ def paused_roll(management: Management, lab: str) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("untouched", "paused_roll")
-def test_preflight_checks_still_apply_if_the_submitted_entrypoint_skips_the_preflight_step(
+def test_workflow_submitted_with_the_workers_step_as_its_entrypoint_still_runs_the_preflight_checks(
     management: Management,
 ) -> None:
     run = started(management, entrypoint="workers").ended()
@@ -169,7 +169,7 @@ def retried(management: Management, run: Run) -> Run:
 
 
 @pytest.mark.usefixtures("untouched", "paused_roll")
-def test_refused_run_is_refused_again_after_argo_retry(management: Management) -> None:
+def test_run_that_failed_preflight_fails_again_after_argo_retry(management: Management) -> None:
     run = started(management).ended()
     assert (run.phase, run.exit) == ("Failed", 3), run.message
     assert (retried(management, run).phase, run.exit) == ("Failed", 3), run.message

@@ -178,7 +178,7 @@ def test_slow_apid_times_out_but_a_short_delay_is_tolerated(lab: Lab, operator: 
         wait_for("an answer that takes its time", lambda: isinstance(operator.answer(lab.worker), Answer), 30)
 
 
-def test_maintenance_mode_is_recognised(lab: Lab, operator: Caller) -> None:
+def test_client_recognises_a_machine_in_talos_maintenance_mode_by_its_certificate(lab: Lab, operator: Caller) -> None:
     answer = operator.itself(lab.worker)
     with lab.marked(lab.worker, apid="maintenance"):
         told = ": TLS handshake: maintenance mode: it has a certificate of its own and asks for none"

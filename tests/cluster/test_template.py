@@ -120,7 +120,9 @@ def release(management: Management) -> None:
 
 
 @pytest.mark.parametrize("verb", ["stop", "terminate"])
-def test_a_run_that_is_stopped_never_succeeds(management: Management, rolling: str, verb: str) -> None:
+def test_workflow_ends_as_failed_after_argo_stop_or_argo_terminate(
+    management: Management, rolling: str, verb: str
+) -> None:
     run = management.submit(rolling, "--scope", "workers")
     run.pod("workers")
     management.run("argo", verb, "-n", "argo", run.name)

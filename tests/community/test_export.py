@@ -37,7 +37,7 @@ def configs(objects: dict[str, Any]) -> tuple[Any, Any]:
     return control_plane, objects["TalosConfigTemplate"]["spec"]["template"]["spec"]
 
 
-def test_switching_provider_changes_api_versions_but_nothing_that_replaces_machines(tmp_path: Path) -> None:
+def test_switching_to_the_community_provider_changes_api_versions_without_causing_a_rollout(tmp_path: Path) -> None:
     before, after = export(tmp_path, {}), export(tmp_path, COMMUNITY)
     for kind in ("TalosControlPlane", "TalosConfigTemplate"):
         assert [each[kind]["apiVersion"].split("/")[1] for each in (before, after)] == ["v1alpha3", "v1beta1"]

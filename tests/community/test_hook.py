@@ -39,7 +39,9 @@ def test_machine_whose_drain_is_blocked_is_still_reported_as_draining_after_30_m
     assert stages(world, 30 * MINUTE) == {"cp-2": "drain"}
 
 
-def test_deletion_is_reported_as_held_for_etcd_quorum_until_the_stopped_member_is_repaired(world: Simulation) -> None:
+def test_machine_deletion_is_reported_as_waiting_for_quorum_until_a_stopped_etcd_member_is_repaired(
+    world: Simulation,
+) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
     assert [stages(world, minutes * MINUTE) for minutes in (1, 28, 5, 60)] == [{"cp-1": "quorum-hold"}] * 4
     faults.named(world, "cp-3").etcd_stopped = False
@@ -55,7 +57,7 @@ def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdu
     assert "cp-1" not in stages(world, MINUTE)
 
 
-def test_etcd_hook_gets_a_longer_timeout_that_allows_for_the_drain_if_its_start_time_is_unknown(
+def test_etcd_pre_terminate_hook_is_reported_as_stuck_later_than_usual_if_its_start_time_is_unknown(
     world: Simulation,
 ) -> None:
     community_faults.stop_provider(world)
@@ -78,7 +80,7 @@ def test_machine_is_reported_as_waiting_for_a_stopped_provider_and_not_for_etcd_
 
 
 @pytest.mark.parametrize(("kind", "name"), [("TalosControlPlane", "cp"), ("Cluster", "homelab")])
-def test_deleting_machines_etcd_hook_is_reported_as_not_being_processed_once_the_provider_is_paused(
+def test_deleting_machine_is_reported_as_stuck_on_its_etcd_hook_while_its_control_plane_is_paused(
     world: Simulation, kind: str, name: str
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -87,14 +89,14 @@ def test_deleting_machines_etcd_hook_is_reported_as_not_being_processed_once_the
     assert stages(world) == {"cp-1": "unserved-hook"}
 
 
-def test_provider_is_reported_as_not_handling_a_second_deleted_machine_while_the_first_one_drains(
+def test_second_deleted_machine_is_reported_as_waiting_at_the_etcd_hook_while_the_first_one_drains(
     world: Simulation,
 ) -> None:
     faults.delete(world, "cp-2")
     assert stages(world, 10) == {"cp-1": "drain", "cp-2": "unserved-hook"}
 
 
-def test_deletion_without_the_etcd_hook_blocks_all_other_deletions(world: Simulation) -> None:
+def test_deleting_machine_that_lacks_the_providers_pre_terminate_hook_blocks_other_deletions(world: Simulation) -> None:
     community_faults.stop_provider(world)
     world.plan("cp-2", drain=NEVER)
     del faults.named(world, "cp-2").annotations[ETCD_HOOK]

@@ -42,7 +42,7 @@ def test_a_settled_control_plane_is_up_to_date_with_either_provider(provider: st
         ({"version": "v1.35.1"}, "version"),
     ],
 )
-def test_changing_image_factory_patches_infrastructure_or_version_makes_machines_outdated(
+def test_machines_become_outdated_when_their_schematic_patches_infrastructure_or_version_change(
     change: dict[str, str], field: str
 ) -> None:
     world, observer = observed(provider=COMMUNITY)
@@ -50,7 +50,7 @@ def test_changing_image_factory_patches_infrastructure_or_version_makes_machines
     assert differences(observer.poll()) == {field}
 
 
-def test_first_poll_after_a_provider_upgrade_detects_a_change_to_a_field_that_is_new_in_v1beta1() -> None:
+def test_first_poll_after_a_provider_upgrade_detects_a_change_to_the_v1beta1_only_image_factory_field() -> None:
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()
@@ -82,7 +82,7 @@ def test_pool_state_is_unknown_if_the_control_plane_is_v1beta1_but_talos_configs
     assert is_outdated(snapshot, control_plane(snapshot))
 
 
-def test_talos_configs_are_read_as_v1alpha3_while_the_control_plane_is_still_v1alpha3() -> None:
+def test_talos_configs_are_read_at_v1alpha3_until_the_control_plane_is_also_served_at_v1beta1() -> None:
     world, observer = observed(provider=COMMUNITY)
     for record in (world.control_plane, *world.machines(world.control_plane)):
         record.template = type(record.template)("v1.35.0", "1", "metal-1", extension="hidden at v1alpha3")

@@ -74,7 +74,7 @@ def broken_replacement() -> Cluster:
     return cluster
 
 
-def test_remediation_deletes_a_machine_that_has_the_pre_terminate_hook_and_logs_a_drain_timeout_hint() -> None:
+def test_remediation_deletes_a_stuck_machine_even_if_it_has_a_pre_terminate_hook() -> None:
     cluster = broken_replacement()
     ended = run(cluster, **REMEDIATING)
     ended.succeeded()
@@ -83,7 +83,7 @@ def test_remediation_deletes_a_machine_that_has_the_pre_terminate_hook_and_logs_
 
 
 @pytest.mark.parametrize("flaw", ["no hook", "a peer is being cleaned up"])
-def test_stuck_machine_is_rebooted_but_not_deleted_if_it_lacks_the_etcd_hook_or_another_is_leaving_etcd(
+def test_stuck_machine_is_only_rebooted_if_the_provider_could_not_safely_remove_its_etcd_member(
     flaw: str,
 ) -> None:
     cluster = broken_replacement()
@@ -102,7 +102,7 @@ def test_stuck_machine_is_rebooted_but_not_deleted_if_it_lacks_the_etcd_hook_or_
 
 
 @pytest.mark.parametrize("seconds", range(5, 70, 10))
-def test_watch_mode_run_succeeds_if_a_provider_upgrade_adds_a_spec_field_and_a_commit_then_sets_it(
+def test_watch_mode_run_succeeds_if_the_provider_is_upgraded_mid_run_and_a_commit_uses_its_new_field(
     seconds: int,
 ) -> None:
     cluster = Cluster("cp", enforce=False)
@@ -114,7 +114,7 @@ def test_watch_mode_run_succeeds_if_a_provider_upgrade_adds_a_spec_field_and_a_c
     ended.succeeded()
 
 
-def test_run_times_out_if_the_control_plane_provider_is_upgraded_but_not_the_bootstrap_provider() -> None:
+def test_run_times_out_if_only_one_of_the_two_talos_providers_was_upgraded_to_the_community_version() -> None:
     cluster = Cluster(enforce=False)
     cluster.upgrade_provider()
     cluster.at_v1beta1 = {"TalosControlPlane"}

@@ -65,7 +65,7 @@ def test_permits_stored_by_the_earlier_release_are_written_back_unchanged(name: 
     assert [permit_entry(permit) for permit in parse_gate(item).permits] == item["status"]["permits"]
 
 
-def test_run_identity_and_history_are_read_from_a_lease_of_the_earlier_release() -> None:
+def test_lease_written_by_an_earlier_release_is_parsed_without_losing_its_holder_or_run_state() -> None:
     held = ledger("held")
     assert Holder.parse(stored("held")["Lease"]["spec"]["holderIdentity"]) == Holder("argo", "run-2", "run-2")
     assert values(held, "progress_run progress_step acts") == ("run-2", "control-plane", ())
@@ -83,7 +83,7 @@ def test_run_identity_and_history_are_read_from_a_lease_of_the_earlier_release()
     assert held.progress.told == dict.fromkeys(told.split(), True)
 
 
-def test_pools_and_their_progress_are_read_from_a_lease_of_the_earlier_release() -> None:
+def test_lease_written_by_an_earlier_release_is_parsed_with_its_pools_and_their_progress_intact() -> None:
     memory = ledger("held").progress
     assert {uid: values(pin, "kind name scope generation replicas template") for uid, pin in memory.pinned.items()} == {
         CP: ("TalosControlPlane", "cp", "control-plane", 2, 3, ""),
@@ -106,7 +106,7 @@ def test_pools_and_their_progress_are_read_from_a_lease_of_the_earlier_release()
     }
 
 
-def test_pending_soak_and_failing_check_are_read_from_a_lease_of_the_earlier_release() -> None:
+def test_pending_soak_and_failing_check_that_an_earlier_release_stored_in_the_lease_are_restored() -> None:
     memory = ledger("held").progress
     soak, check = memory.waits
     assert values(soak, WAIT) == (
@@ -121,7 +121,7 @@ def test_pending_soak_and_failing_check_are_read_from_a_lease_of_the_earlier_rel
     assert values(memory, "unconfirmed suspensions suspended_until") == ({CP, W}, 0, None)
 
 
-def test_permit_and_override_are_read_from_a_rollout_permit_of_the_earlier_release() -> None:
+def test_rollout_permit_written_by_an_earlier_release_is_parsed_with_its_permit_and_override_intact() -> None:
     gate = parse_gate(stored("held")["RolloutPermit"])
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:24:44"), None)
@@ -142,7 +142,7 @@ def test_revoked_worker_permit_stored_by_an_earlier_release_is_read_as_revoked()
     assert memory.unconfirmed == {W}
 
 
-def test_approval_request_of_a_suspended_run_is_read_from_a_lease_of_the_earlier_release() -> None:
+def test_lease_written_by_an_earlier_release_still_shows_that_a_suspended_run_awaits_approval() -> None:
     suspended = ledger("suspended")
     memory = suspended.progress
     assert values(suspended, "progress_run progress_step") == ("run-1", "control-plane")
@@ -164,7 +164,7 @@ def test_approval_request_of_a_suspended_run_is_read_from_a_lease_of_the_earlier
     assert list(memory.told) == ["2351e6a255fff096", "31241366b95ecac8", "cb4a0bc857b6995b", "6903fadd77255fd4"]
 
 
-def test_revoked_permit_that_the_earlier_release_stored_for_a_suspended_run_is_parsed_correctly() -> None:
+def test_revoked_permit_written_by_an_earlier_release_is_parsed_with_all_its_fields() -> None:
     gate = parse_gate(stored("suspended")["RolloutPermit"])
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("Machine", "cp-1", CP_1, None, None, at("00:02:08"), at("00:17:26"))

@@ -13,7 +13,7 @@ def test_one_machine_that_is_deleting_and_not_ready_is_within_the_budget() -> No
     assert verdict.exit is None
 
 
-def test_two_deleting_machines_violate_budget_rule_g1_at_the_first_poll() -> None:
+def test_run_fails_at_the_first_poll_if_two_machines_are_deleting_and_only_one_is_allowed() -> None:
     seen = [snapshot(deleting("w-1"), deleting("w-2"), old("w-3"))]
     verdict = last(seen, parameters(), WORKERS)
     assert verdict.exit is Exit.REFUSED
@@ -45,7 +45,7 @@ def test_budget_violation_suggests_a_pause_command_for_each_pool_in_rollout() ->
     assert f"{pause} machinedeployment homelab-workers cluster.x-k8s.io/paused=true" in commands
 
 
-def test_too_many_workers_down_fails_the_control_plane_step_if_the_run_covers_all_pools() -> None:
+def test_control_plane_step_of_a_whole_cluster_run_fails_if_too_many_workers_are_down() -> None:
     seen = snapshot(deleting("w-1"), down("w-2"), old("w-3"))
     assert last([seen], parameters(scope="all"), CP).exit is Exit.REFUSED
 
@@ -65,7 +65,7 @@ def test_two_control_plane_machines_may_be_down_only_if_etcd_keeps_quorum(
     assert last([seen], parameters(maxConcurrentUnavailable="2", **asked), CP).exit is code
 
 
-def test_cluster_wide_budget_counts_machines_of_both_scopes_together() -> None:
+def test_cluster_wide_budget_counts_control_plane_machines_and_workers_together() -> None:
     seen = snapshot(deleting("cp-1"), old("cp-2"), old("cp-3"), deleting("w-1"), old("w-2"), old("w-3"))
     assert last([seen], parameters(), CP).exit is None
     verdict = last([seen], parameters(budgetScope="cluster"), CP)
@@ -95,18 +95,18 @@ def gap(*seconds: float) -> list:  # type: ignore[type-arg]
     return [snapshot(starting("w-4"), old("w-3"), at=after(s)) for s in seconds]
 
 
-def test_g5_missing_replicas_fail_the_run_after_three_polls_and_thirty_seconds() -> None:
+def test_run_fails_under_rule_g5_once_replicas_have_been_missing_for_three_polls_and_thirty_seconds() -> None:
     verdicts = watch(gap(0, 15, 29, 30), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.REFUSED]
     assert rules(verdicts[-1]) == {"G5"}
 
 
-def test_replicas_must_be_missing_for_three_polls_to_fail_the_run_even_if_the_polls_are_far_apart() -> None:
+def test_missing_replicas_fail_the_run_only_at_the_third_poll_however_much_time_has_passed() -> None:
     verdicts = watch(gap(0, 60, 61), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, Exit.REFUSED]
 
 
-def test_time_that_a_replica_has_been_missing_is_reset_when_its_machine_appears_under_budget_rule_g5() -> None:
+def test_run_does_not_fail_for_a_missing_replica_if_its_machine_appears_between_two_short_absences() -> None:
     whole = snapshot(starting("w-4"), machine("w-5"), old("w-3"), at=after(20))
     verdicts = watch([*gap(0, 10), whole, *gap(30, 40, 50)], parameters(), WORKERS)
     assert all(v.exit is None for v in verdicts)
@@ -117,7 +117,7 @@ def test_run_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None
 
 
 @pytest.mark.parametrize("limit", ["1", "2"])
-def test_rule_g5_fails_the_run_only_if_more_replicas_are_missing_than_the_budget_allows(limit: str) -> None:
+def test_missing_replicas_fail_the_run_under_rule_g5_only_if_they_exceed_the_budget(limit: str) -> None:
     verdict = last(gap(0, 15, 30), parameters(maxConcurrentUnavailable=limit), WORKERS)
     assert verdict.exit is (Exit.REFUSED if limit == "1" else None)
 

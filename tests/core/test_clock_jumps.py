@@ -60,7 +60,9 @@ def overlap(second: float, ahead: float) -> Snapshot:
 
 @EACH
 @pytest.mark.parametrize("moment", [20, 60, 119])
-def test_server_clock_jump_does_not_change_how_long_two_replacements_may_overlap(jump: int, moment: int) -> None:
+def test_server_clock_jump_does_not_change_the_grace_period_for_two_control_plane_machines_being_down(
+    jump: int, moment: int
+) -> None:
     """A forward jump of the API server's clock does not shorten the grace period, and a backward jump does not extend
     it.
     """
@@ -70,7 +72,7 @@ def test_server_clock_jump_does_not_change_how_long_two_replacements_may_overlap
 
 
 @EACH
-def test_clock_jump_does_not_extend_how_long_a_starting_and_a_deleting_machine_may_overlap(jump: int) -> None:
+def test_clock_jump_does_not_extend_the_grace_period_for_two_control_plane_machines_being_down(jump: int) -> None:
     before = at(-10, 0, old("cp-2"), starting("cp-4", created=after(-300)), old("cp-3"))
     verdicts = watch([before, *(overlap(s, jump) for s in (1, 60, 100, 122))], parameters(), CP)
     assert verdicts[-1].exit is Exit.REFUSED
@@ -128,7 +130,7 @@ def test_run_with_a_constantly_jumping_clock_fails_at_the_deadline_given_in_its_
     assert any("12:11:00 UTC" in finding.text for finding in verdicts[-2].findings)
 
 
-def test_object_ages_restart_from_zero_each_time_the_api_server_clock_jumps() -> None:
+def test_run_measures_the_age_of_objects_only_from_the_latest_jump_of_the_api_server_clock() -> None:
     memory = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
         memory = advance(memory, poll, parameters()).memory
@@ -181,7 +183,7 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_downtime_during_a_pod_restart_adds_at_most_five_minutes_to_the_runs_timers(gap: int) -> None:
+def test_at_most_five_minutes_of_a_pod_restart_count_toward_the_durations_that_the_run_measures(gap: int) -> None:
     """The five-minute cap applies to every stored duration, because the clocks of the old and the
     new pod may differ.
     """
@@ -200,7 +202,7 @@ def test_downtime_during_a_pod_restart_adds_at_most_five_minutes_to_the_runs_tim
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_pod_restart_keeps_the_persisted_run_state_and_adjusts_only_times_taken_from_the_pods_clock(gap: int) -> None:
+def test_pod_restart_leaves_the_persisted_run_state_unchanged_except_for_times_on_the_pods_clock(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
     for field in fields(RunState):
@@ -211,9 +213,7 @@ def test_pod_restart_keeps_the_persisted_run_state_and_adjusts_only_times_taken_
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_new_pod_distrusts_earlier_object_timestamps_after_a_long_gap_or_if_its_clock_is_behind(
-    gap: int, anew: bool
-) -> None:
+def test_restarted_pod_resets_object_ages_after_a_long_gap_or_a_backward_clock_jump(gap: int, anew: bool) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
     kept = replace(lasting_part(remembered()), ages_since=None)
     assert resumed(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
@@ -221,7 +221,7 @@ def test_new_pod_distrusts_earlier_object_timestamps_after_a_long_gap_or_if_its_
     assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
 
 
-def test_lease_stores_the_startup_progress_only_of_machines_that_are_starting_or_down() -> None:
+def test_lease_stores_a_machines_lifecycle_stage_only_while_the_machine_is_starting_or_down() -> None:
     """A healthy machine's lifecycle stage can be observed again after a restart; for other machines, the stage's start
     time would be lost.
     """
@@ -231,7 +231,7 @@ def test_lease_stores_the_startup_progress_only_of_machines_that_are_starting_or
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])
-def test_clock_jump_does_not_shorten_the_grace_period_for_two_control_plane_machines_being_down_at_once(
+def test_grace_period_for_two_down_control_plane_machines_is_not_shortened_by_a_clock_jump(
     ahead: int,
 ) -> None:
     """After the API server's clock jumps forward, the Machine's deletion would appear older than the grace period."""

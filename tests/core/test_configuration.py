@@ -136,13 +136,13 @@ def test_machine_counts_as_starting_only_if_it_is_up_to_date_and_younger_than_th
     assert not may_be_starting(old("w-4", created_at=NOON), seen)
 
 
-def test_cluster_wide_budget_is_refused_when_control_plane_and_workers_are_both_outdated() -> None:
+def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_shared_budget() -> None:
     assert says(only(snapshot(*OLD), budgetScope="cluster"), "[shared-budget]", "--budget-scope scope")
     assert found(snapshot(*OLD), budgetScope="cluster", scope="workers") == found(snapshot(*OLD)) == []
     assert found(snapshot(*OLD[:3]), budgetScope="cluster") == []
 
 
-def test_stuck_after_setting_longer_than_the_control_plane_or_workers_timeout_is_refused() -> None:
+def test_preflight_refuses_a_stuck_after_duration_longer_than_the_control_plane_or_workers_timeout() -> None:
     late = {"stuckAfter": "61m", "maxRemediations": "1"}
     control_plane, workers = found(snapshot(*OLD), **late)
     assert says(control_plane, "[stuck-after]", "1h1m", "control-plane (45m)")
@@ -150,6 +150,6 @@ def test_stuck_after_setting_longer_than_the_control_plane_or_workers_timeout_is
     assert only(snapshot(*OLD[:3], pools=(pool(CP),)), **late) == control_plane
 
 
-def test_refusal_for_the_hold_annotation_includes_the_kubectl_command_that_removes_it() -> None:
+def test_preflight_refuses_a_cluster_with_the_hold_annotation_and_prints_the_command_to_remove_it() -> None:
     held = snapshot(*OLD, cluster=replace(CLUSTER, marks={"capi-rollout/hold": ""}))
     assert says(only(held), "[hold]", "kubectl -n default annotate cluster homelab capi-rollout/hold-")

@@ -39,7 +39,7 @@ LOST = down("w-8", pool="", foreign="has no owner")
 FIVE = (deleting("w-1"), down("w-2"), down("w-3"), machine("w-4"), machine("w-5"), FOREIGN, LOST)
 
 
-def test_each_scope_counts_its_own_replicas_and_machines() -> None:
+def test_replicas_and_machines_are_counted_separately_for_the_control_plane_and_the_workers() -> None:
     found = counted(*FIVE)
     assert {label: counts.slots for label, counts in found.items()} == {"control-plane": 3, "workers": 5}
     assert names(found["workers"].available) == "w-4, w-5"
@@ -49,7 +49,7 @@ def test_each_scope_counts_its_own_replicas_and_machines() -> None:
     assert found["workers"].living == 4, "w-2 to w-5: a stranger is none of the pool's, a deleting one is on its way"
 
 
-def test_available_machine_still_counts_as_available_shortly_after_its_status_stops_being_current() -> None:
+def test_available_machine_still_counts_as_available_for_a_short_time_after_its_status_goes_stale() -> None:
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
     memory = advance(RunState(started_at=NOON), before, parameters()).memory
     workers = budgets(advance(memory, now, parameters()))[1]
@@ -75,7 +75,7 @@ def test_machine_list_names_the_first_eight_and_counts_the_rest(count: int, told
     assert names(machine(f"w-{n + 1}") for n in range(count)) == told
 
 
-def test_remediation_action_resets_the_timeout_of_its_own_scope_only() -> None:
+def test_remediating_a_control_plane_machine_resets_the_control_plane_timeout_but_not_the_workers() -> None:
     told = parameters(controlPlaneTimeout="15m")
     first, later = (snapshot(down("cp-1"), old("cp-2"), old("cp-3"), at=after(second)) for second in (0, 1000))
     memory = advance(RunState(started_at=NOON), first, told).memory
@@ -99,7 +99,9 @@ def test_each_budget_is_computed_only_once_per_poll(monkeypatch: pytest.MonkeyPa
     assert counted == ["control-plane", "workers"]
 
 
-def test_counting_during_an_outage_does_not_compare_machines_pairwise(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counting_machines_during_an_api_outage_avoids_slow_pairwise_comparisons(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """With thousands of machines, pairwise comparison would take seconds per poll."""
     workers = counted(stale("cp-1"), *(stale(f"w-{number}") for number in range(5)))["workers"]
     monkeypatch.setattr(Machine, "__eq__", lambda *_: pytest.fail("compared field by field"))
@@ -110,7 +112,7 @@ def test_control_plane_budget_still_applies_if_the_cluster_wide_budget_is_larger
     assert [*counted(budgetScope="cluster", maxConcurrentUnavailable="2")] == ["cluster", "control-plane"]
 
 
-def test_only_control_plane_counts_note_that_a_new_machine_is_starting_while_another_is_deleting() -> None:
+def test_overlap_of_a_starting_and_a_deleting_machine_is_recorded_only_for_the_control_plane() -> None:
     new = down("cp-4", created_at=NOON)
     found = counted(deleting("cp-2"), new, old("cp-3"))
     assert (found["control-plane"].handover, found["workers"].handover) == (new, None)

@@ -15,7 +15,7 @@ def why_not(*roles: str, left: timedelta = timedelta(hours=1), **changes: object
     return unusable(Credential(roles, NOON + left), NOON, parameters(**changes))
 
 
-def test_operator_role_is_accepted_for_remediation() -> None:
+def test_talosconfig_with_the_operator_role_is_sufficient_for_remediation() -> None:
     assert why_not("os:operator") is None
     assert why_not("os:operator", "os:reader") is None
 

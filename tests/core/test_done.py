@@ -30,12 +30,12 @@ def test_completion_needs_three_healthy_polls_over_thirty_seconds() -> None:
     assert verdicts[0].poll_within.total_seconds() == 10
 
 
-def test_completion_needs_three_polls_regardless_of_elapsed_time() -> None:
+def test_step_succeeds_only_after_three_polls_show_a_finished_rollout_however_much_time_has_passed() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 60, 61)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, Exit.DONE]
 
 
-def test_flapping_machine_restarts_the_period_for_which_all_must_be_ready_before_the_step_succeeds() -> None:
+def test_step_must_see_all_machines_ready_for_the_full_period_again_after_one_was_briefly_not_ready() -> None:
     flap = snapshot(down("cp-1"), machine("cp-2"), machine("cp-3"), at=after(20))
     looks = [snapshot(at=after(0)), snapshot(at=after(10)), flap, *(snapshot(at=after(s)) for s in (30, 40, 59, 60))]
     verdicts = watch(looks, parameters(), CP)
@@ -168,7 +168,7 @@ def test_deleting_or_recreating_the_cluster_or_a_pool_fails_the_run(changed: Sna
     assert rules(verdict) >= {"identity"}
 
 
-def test_machine_without_an_owner_is_reported_under_rule_g6() -> None:
+def test_run_reports_a_machine_that_has_no_owner_reference_with_rule_id_g6() -> None:
     seen = snapshot(machine("cp-1"), machine("cp-2"), machine("cp-3"), machine("cp-9", pool="", foreign="has no owner"))
     assert "G6" in rules(last([seen], parameters(), CP))
 

@@ -36,7 +36,7 @@ def overlap(at: datetime = NOON, **changes: object) -> Snapshot:
     return snapshot(deleting("cp-2", since=NOON), new(**changes), old("cp-3"), at=at)
 
 
-def test_one_starting_and_one_deleting_control_plane_machine_are_tolerated_and_reported_under_rule_g3() -> None:
+def test_run_continues_and_logs_rule_g3_while_one_control_plane_machine_starts_and_another_is_deleting() -> None:
     verdict = last([overlap()], parameters(), CP)
     assert verdict.exit is None
     assert "G3" in rules(verdict)
@@ -44,7 +44,7 @@ def test_one_starting_and_one_deleting_control_plane_machine_are_tolerated_and_r
 
 
 @pytest.mark.parametrize(("grace", "second", "ends"), [("2m", 119, False), ("2m", 120, True), ("0s", 0, True)])
-def test_deleting_a_control_plane_machine_before_the_new_one_is_ready_is_tolerated_for_a_grace_period(
+def test_run_fails_if_a_starting_and_a_deleting_control_plane_machine_overlap_beyond_the_grace_period(
     grace: str, second: int, ends: bool
 ) -> None:
     verdict = last([overlap(at=after(second))], parameters(handoverGrace=grace), CP)
@@ -64,7 +64,7 @@ def test_run_fails_if_a_machine_is_deleted_while_the_new_one_is_orphaned_or_has_
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_deletion_while_an_outdated_machine_is_starting_is_tolerated_only_if_that_machine_is_the_newest() -> None:
+def test_outdated_starting_machine_may_overlap_with_a_deleting_one_only_if_it_is_the_newest_machine() -> None:
     """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
@@ -106,7 +106,7 @@ def test_three_starting_or_deleting_control_plane_machines_violate_a_budget_of_t
     ],
     ids=["none is deleting", "three are down", "workers"],
 )
-def test_two_machines_down_fail_the_run_if_they_are_workers_or_if_both_are_starting(
+def test_run_fails_if_two_workers_are_down_or_two_control_plane_machines_are_starting_at_once(
     machines: tuple[Machine, ...],
 ) -> None:
     """The real provider produces the two control-plane cases when Nodes are slow to become Ready."""
@@ -114,7 +114,7 @@ def test_two_machines_down_fail_the_run_if_they_are_workers_or_if_both_are_start
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_run_fails_for_two_workers_down_even_while_it_tolerates_two_control_plane_machines_down() -> None:
+def test_two_workers_down_fail_the_run_even_during_the_grace_period_for_two_control_plane_machines() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -127,7 +127,7 @@ def test_run_does_not_fail_while_a_new_machine_is_starting_and_the_next_one_is_d
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_next_poll_is_due_when_a_new_machines_grace_period_to_become_ready_during_a_deletion_ends() -> None:
+def test_run_polls_again_when_the_grace_period_for_one_starting_and_one_deleting_machine_ends() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)

@@ -46,7 +46,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ],
     ids=["second-commit", "larger-commit", "revert", "both"],
 )
-def test_new_commit_does_not_change_how_long_one_machine_may_start_while_another_is_being_deleted(
+def test_new_commit_does_not_change_the_grace_period_for_one_starting_and_one_deleting_machine(
     starting: dict[str, object], third: Machine, restart: bool
 ) -> None:
     run = Step().see(pair(1))
@@ -73,14 +73,14 @@ def test_run_fails_if_the_same_two_control_plane_machines_are_still_down_when_it
     assert run.last.exit is Exit.REFUSED
 
 
-def test_overlap_of_a_starting_and_a_deleting_machine_is_tolerated_even_if_the_starting_one_is_outdated() -> None:
+def test_grace_period_for_two_machines_being_down_applies_even_if_the_new_machine_is_already_outdated() -> None:
     run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("age", [after(-599), NOON, after(-1)])
-def test_run_fails_if_one_machine_is_deleting_while_an_outdated_one_that_is_not_the_newest_is_starting(
+def test_two_machines_down_fail_the_run_at_once_if_the_starting_one_is_outdated_and_not_the_newest(
     age: object,
 ) -> None:
     younger = machine("cp-3", created_at=age)
@@ -106,7 +106,7 @@ def test_new_machine_that_becomes_ready_then_fails_during_another_deletion_viola
 
 
 @pytest.mark.parametrize(("age", "excused"), [(2_699, True), (2_700, False)])
-def test_run_fails_if_a_deletion_begins_while_a_new_machine_is_past_its_startup_timeout(
+def test_run_fails_if_the_next_machine_is_deleted_while_the_new_one_has_been_starting_for_too_long(
     age: int, excused: bool
 ) -> None:
     """A machine starting for longer than controlPlaneTimeout (45m) counts as stuck, but an overlap that is already
@@ -120,7 +120,7 @@ def test_run_fails_if_a_deletion_begins_while_a_new_machine_is_past_its_startup_
         assert run.see(pair(120, **born)).last.exit is Exit.REFUSED
 
 
-def test_time_allowed_for_deleting_one_machine_while_another_starts_is_not_reset_by_a_second_new_machine() -> None:
+def test_second_new_control_plane_machine_does_not_restart_the_grace_period_of_a_deleting_machine() -> None:
     """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
     just begun.
     """
@@ -137,7 +137,7 @@ def test_time_allowed_for_deleting_one_machine_while_another_starts_is_not_reset
 
 
 @pytest.mark.parametrize("change", [{"uid": "uid-another"}, {"name": "cp-9", "uid": "uid-cp-9"}], ids=str)
-def test_only_the_recorded_starting_machine_is_exempt_from_the_budget_and_no_other_not_ready_one(
+def test_budget_exception_for_a_starting_control_plane_machine_does_not_pass_to_a_different_machine(
     change: dict[str, object],
 ) -> None:
     """The not-Ready machine is neither up to date nor the newest, so it could be tolerated only if mistaken for the
@@ -148,7 +148,7 @@ def test_only_the_recorded_starting_machine_is_exempt_from_the_budget_and_no_oth
     assert run.last.exit is Exit.REFUSED
 
 
-def test_each_overlap_of_one_machine_starting_and_another_being_deleted_gets_its_own_grace_period() -> None:
+def test_grace_period_for_two_control_plane_machines_being_down_starts_anew_for_the_next_pair() -> None:
     run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
     run.see(make_poll(701, *second), make_poll(819, *second))
@@ -176,7 +176,7 @@ def test_run_fails_at_once_if_one_machine_has_been_deleting_for_too_long_while_a
     [({"updating": "annotation update-in-progress is set"}, "G2"), ({"unmet": ("StorageSettled is False",)}, "G5")],
     ids=str,
 )
-def test_g3_does_not_excuse_a_ready_machine_that_is_updating_or_lacks_a_required_condition(
+def test_no_grace_period_for_two_machines_down_if_one_is_updating_or_lacks_a_required_condition(
     why: dict[str, object], rule: str
 ) -> None:
     """The machine has been Ready for a month, so it does not qualify for the exception for never-Ready machines."""
@@ -201,7 +201,7 @@ def test_workload_api_outage_while_two_control_plane_replacements_overlap_does_n
     assert set(run.exits) == {None}, run.last.sentence
 
 
-def test_new_machine_that_became_ready_and_then_failed_counts_as_down_during_an_api_outage() -> None:
+def test_machine_that_failed_before_an_api_outage_still_counts_as_down_during_the_outage() -> None:
     run = Step().see(pair(1), make_poll(60, machine("cp-4"), machine("cp-5"), old("cp-3")))
     failed = down("cp-4", ready_since=after(100))
     run.see(make_poll(101, failed, machine("cp-5"), old("cp-3")))

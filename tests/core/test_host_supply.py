@@ -60,7 +60,7 @@ def test_precondition_fails_if_an_outdated_machines_host_has_a_power_fault_or_do
     assert unmet(machines=(*OLD[:2], machine("w-3")), dead="w-3") == []
 
 
-def test_host_power_precondition_also_covers_a_machine_of_which_only_the_machine_set_is_marked_outdated() -> None:
+def test_host_power_precondition_also_checks_a_machine_that_is_outdated_only_through_its_machine_set() -> None:
     workers = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True),))
     machines = (*OLD[:2], machine("w-3", machine_set="uid-old"))
     assert unmet(machines=machines, workers=workers, dead="w-3") == ["failed host-power/w-3"]
@@ -98,7 +98,7 @@ def test_one_spare_host_is_not_counted_for_two_pools() -> None:
     assert unmet(dead="w-1 cp-1", free="a b", misfit="a") == ["failed host-power/w-1"], "the control plane may take b"
 
 
-def test_waived_host_fault_is_still_reported_but_does_not_require_a_spare_host() -> None:
+def test_faulty_host_needs_no_spare_host_if_the_user_has_waived_its_fault() -> None:
     assert unmet(dead="w-1 w-2", free="a", waivers=("host-power/w-1",)) == ["failed host-power/w-1"]
 
 

@@ -91,7 +91,7 @@ def test_starting_machine_counts_against_the_budget_once_a_scale_up_has_finished
     assert rules(last(polls, parameters(), WORKERS)) == {"G2"}
 
 
-def test_deletion_seen_before_the_replica_change_triggers_a_relist() -> None:
+def test_unexplained_machine_deletion_makes_the_run_reread_the_pool_in_case_it_was_scaled_down() -> None:
     verdict = last(
         [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS
     )
@@ -111,7 +111,7 @@ def test_only_pools_that_replace_machines_need_a_safe_rollout_strategy(strategy:
 
 
 @pytest.mark.parametrize("generation", [1, 2], ids=["rollout.after", "a commit"])
-def test_idle_pool_is_validated_when_it_becomes_outdated(generation: int) -> None:
+def test_run_checks_the_rollout_strategy_of_an_idle_pool_once_its_machines_become_outdated(generation: int) -> None:
     def verdict(budget: str, **spec: object) -> set[str]:
         polls = [
             make_poll(0, 2, A, B, strategy=SURGE),
@@ -131,7 +131,7 @@ def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
-def test_failed_run_still_blocks_the_next_run_after_scaling_but_not_after_a_template_change(
+def test_block_left_by_a_failed_run_is_lifted_by_a_new_machine_template_but_not_by_scaling(
     machine_of_it: Machine, refused: bool
 ) -> None:
     failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())

@@ -132,12 +132,12 @@ def test_updating_the_same_machine_for_each_new_commit_counts_as_progress() -> N
     assert (run.memory.updated_machines, run.memory.replaced) == (1, 0)
 
 
-def test_updating_one_machine_again_and_again_times_out() -> None:
+def test_run_times_out_if_the_same_machine_is_updated_in_place_again_and_again() -> None:
     polls = (workers(now, updating("w-1", now), old("w-2"), old("w-3")) for now in range(0, 4 * HOUR, 600))
     assert watch(polls, parameters(scope="workers"), WORKERS)[-1].exit is Exit.TIMED_OUT
 
 
-def test_settle_time_after_an_in_place_update_does_not_count_towards_the_timeout() -> None:
+def test_wait_for_a_machine_to_stabilize_after_an_in_place_update_does_not_time_out_the_run() -> None:
     polls = (workers(now, updated("w-1", 1)) for now in range(1, 100, 10))
     assert watch(polls, parameters(scope="workers", workersTimeout="60s"), WORKERS)[-1].exit is Exit.DONE
 

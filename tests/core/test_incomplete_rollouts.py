@@ -65,7 +65,7 @@ def test_preflight_does_not_treat_a_rollout_as_complete_while_its_last_machine_i
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_up_to_date_pool_with_two_unavailable_machines_is_not_treated_as_a_finishing_rollout(scope: Scope) -> None:
+def test_preflight_does_not_start_a_run_if_an_up_to_date_pool_has_two_unavailable_machines(scope: Scope) -> None:
     stem = STEM[scope]
     leaving = replace(deleting(f"{stem}-1"), outdated=())
     for machines in (
@@ -120,7 +120,7 @@ def test_success_is_reported_only_after_relisting_every_resource_kind() -> None:
     assert last([*looks, snapshot(at=after(60))], parameters(), CP).exit is Exit.DONE
 
 
-def test_step_does_not_succeed_if_the_final_full_poll_finds_an_outdated_machine() -> None:
+def test_step_does_not_succeed_if_its_last_uncached_poll_still_finds_an_outdated_machine() -> None:
     looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40)]
     outdated = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"), at=after(50))
     assert last([*looks, outdated], parameters(), CP).exit is None
@@ -214,7 +214,7 @@ def test_machines_removed_by_a_scale_down_do_not_violate_the_budget() -> None:
     assert "[G1]" in ends("w-1", "w-2", "w-3", "w-4").sentence
 
 
-def test_replica_change_with_too_many_machines_down_suggests_pause_commands() -> None:
+def test_run_fails_and_suggests_pause_commands_if_replicas_change_while_too_many_machines_are_down() -> None:
     changed = replace(pool(WORKERS, generation=2), replicas=4)
     ill = snapshot(down("w-1"), down("w-2"), old("w-3"), pools=(pool(CP), changed), at=after(10))
     verdict = last([snapshot(old("w-1"), old("w-2"), old("w-3")), ill], parameters(), WORKERS)
@@ -283,7 +283,7 @@ def test_ready_but_unavailable_machines_count_against_the_budget(scope: Scope, w
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_one_machine_with_an_unmet_condition_is_within_the_budget_and_not_done(scope: Scope) -> None:
+def test_run_neither_fails_nor_finishes_while_one_machine_does_not_meet_a_required_condition(scope: Scope) -> None:
     stem = STEM[scope]
     machines = (machine(f"{stem}-1", **UNMET), machine(f"{stem}-2"), machine(f"{stem}-3"))
     verdict = last([snapshot(*machines, at=after(s)) for s in (0, 15, 30, 60)], parameters(), scope)

@@ -49,7 +49,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_remediation_action_counts_against_the_limit_until_it_is_a_day_old_and_the_pool_spec_changed(
+def test_reboot_or_delete_counts_towards_max_remediations_until_a_day_passes_and_the_pool_spec_changes(
     hours: float, generation: int, counts: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
@@ -69,7 +69,7 @@ def test_remediation_action_counts_against_the_limit_until_it_is_a_day_old_and_t
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_remediation_record_is_kept_for_a_day_and_while_its_machine_exists_or_a_budget_counts_it(
+def test_remediation_record_is_pruned_only_if_it_is_a_day_old_its_machine_is_gone_and_it_uses_no_budget(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=state),))
@@ -89,7 +89,7 @@ def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_m
     assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
 
 
-def test_remediation_record_can_be_withdrawn_only_before_it_is_sent() -> None:
+def test_record_of_a_planned_reboot_or_delete_can_be_removed_only_before_the_request_is_sent() -> None:
     ledger = with_act(LeaseState(), ACT)
     assert withdrawn(ledger, ACT).acts == ()
     with pytest.raises(AssertionError):

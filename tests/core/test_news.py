@@ -100,7 +100,9 @@ def test_failure_notification_keeps_the_reason_and_the_pause_commands() -> None:
 
 
 @pytest.mark.parametrize(("code", "event"), [(Exit.DONE, Event.FINISHED), (Exit.REFUSED, Event.FAILED)])
-def test_final_notification_without_pause_commands_is_just_the_reason(code: Exit, event: Event) -> None:
+def test_final_notification_contains_only_the_status_message_if_there_are_no_commands_to_suggest(
+    code: Exit, event: Event
+) -> None:
     message = last_message(ASKED, Result(code, "the reason"), NOON)
     assert (message.event, message.text, message.commands) == (event, "the reason", ())
 
@@ -117,5 +119,5 @@ def test_stall_notification_includes_the_findings_that_block_remediation() -> No
     assert message.text.endswith("waiting. held [R-hold] a stranger [G6]")
 
 
-def test_final_notifications_have_the_same_id_if_only_the_end_of_a_long_message_differs() -> None:
+def test_end_of_run_notifications_get_the_same_deduplication_id_if_their_long_texts_start_alike() -> None:
     assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

@@ -60,7 +60,7 @@ def on_the_way(rank: Rank) -> RunState:
     ],
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
-def test_during_an_api_outage_only_previously_healthy_machines_with_stale_status_are_not_counted_as_down(
+def test_api_outage_exempts_a_machine_from_the_budget_only_if_it_was_healthy_and_is_now_unobservable(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(seen, memory) is explained
@@ -71,7 +71,7 @@ def test_during_an_api_outage_only_previously_healthy_machines_with_stale_status
     [(UID, -60, True), (UID, -59, False), (UID, None, False), ("uid-w-2", -60, False)],
     ids=["as old as the last good look", "newer", "never", "another machine's"],
 )
-def test_api_outage_exempts_a_starting_machine_from_the_budget_until_its_ready_condition_changes(
+def test_machine_that_was_starting_before_an_api_outage_does_not_count_as_down_until_its_status_changes(
     starting: str, reported: float | None, explained: bool
 ) -> None:
     memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
@@ -90,7 +90,7 @@ def test_api_outage_exempts_a_starting_machine_from_the_budget_until_its_ready_c
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
-def test_after_a_pod_restart_an_outage_exempts_only_machines_that_were_available_before_the_outage(
+def test_restarted_pod_blames_a_stale_machine_status_on_an_outage_only_if_it_was_available_before(
     created: datetime, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
@@ -110,7 +110,7 @@ def test_after_a_pod_restart_an_outage_exempts_only_machines_that_were_available
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
-def test_starting_machine_with_stale_status_does_not_count_as_down_just_after_a_workload_api_outage(
+def test_stale_status_just_after_an_api_outage_does_not_make_a_starting_machine_count_as_down(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
     """Cluster API may already be replacing the next machine because this one is Ready, although its conditions do not
@@ -137,7 +137,7 @@ def test_last_known_readiness_is_used_only_if_the_machines_status_is_stale(
     assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
-def test_machine_with_an_unmet_required_condition_does_not_count_against_the_budget_in_an_api_outage() -> None:
+def test_api_outage_exempts_a_machine_from_the_budget_even_if_a_required_condition_on_it_is_false() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert explained_by_outage(stale("w-1", **unmet), WELL)

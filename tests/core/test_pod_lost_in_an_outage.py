@@ -29,7 +29,7 @@ def next_pod(first: Machine = BOOTING) -> Step:
 @pytest.mark.parametrize("lease", [True, False], ids=["resumed", "first pod"])
 @pytest.mark.parametrize("report", [{}, DARK], ids=["frozen", "stale"])
 @pytest.mark.parametrize("case", MOVED_ON)
-def test_pod_started_during_an_outage_reports_no_budget_violation_for_a_starting_and_a_deleting_machine(
+def test_pod_that_starts_during_an_api_outage_does_not_mistake_stale_status_for_a_budget_violation(
     case: str, report: dict[str, object], lease: bool
 ) -> None:
     machines = (replace(JOINED, **report), *MOVED_ON[case], old("cp-3"))
@@ -59,7 +59,7 @@ def test_not_ready_machine_counts_against_the_budget_only_once_the_workload_api_
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
-def test_machines_down_beyond_a_normal_replacement_violate_the_budget_even_during_an_outage(
+def test_api_outage_does_not_excuse_more_down_machines_than_a_normal_replacement_explains(
     before: Machine, now: tuple[Machine, ...]
 ) -> None:
     assert rules(next_pod(before).see(dark(150, *now)).last) == {"G2"}

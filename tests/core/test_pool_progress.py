@@ -50,7 +50,7 @@ def test_message_about_an_unfinished_pool_groups_its_machines_as_deleting_not_re
     assert said(machine("w-1")) == ""
 
 
-def test_providers_blocking_condition_is_reported_only_if_no_machine_is_down() -> None:
+def test_progress_message_quotes_a_failing_etcd_condition_only_if_no_machine_is_down() -> None:
     etcd = "EtcdClusterHealthyCondition is False: 2 members"
     control_plane = pool(CP, held_up=(etcd,))
     waiting = "TalosControlPlane homelab-cp: 1 outdated (cp-1)"
@@ -66,7 +66,7 @@ def test_providers_blocking_condition_is_reported_only_if_no_machine_is_down() -
     ("count", "named"),
     [(4, "w-1, w-2, w-3, w-4"), (5, "w-1, w-2, w-3, w-4 and 1 more"), (6, "w-1, w-2, w-3, w-4 and 2 more")],
 )
-def test_message_names_the_first_four_machines_and_counts_the_rest(count: int, named: str) -> None:
+def test_status_message_names_the_first_four_outdated_machines_and_counts_the_rest(count: int, named: str) -> None:
     machines = [old(f"w-{n}") for n in range(1, count + 1)]
     assert said(*machines) == f"MachineDeployment homelab-workers: {count} outdated ({named})"
 

@@ -73,7 +73,9 @@ def test_preflight_warns_that_workers_do_not_wait_for_storage_unless_a_readiness
 
 
 @pytest.mark.parametrize("machines", [OLD_CP, ()], ids=["roll", "converged"])
-def test_absence_of_machine_deployments_is_mentioned_for_scope_all_but_not_scope_control_plane(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_preflight_mentions_that_there_are_no_machine_deployments_unless_the_run_is_control_plane_only(
+    machines: tuple,
+) -> None:  # type: ignore[type-arg]
     seen = snapshot(*machines, pools=(pool(CP),))
     assert "no MachineDeployments" in ask(seen).sentence
     assert "no MachineDeployments" not in ask(seen, scope="control-plane").sentence
@@ -97,7 +99,7 @@ def test_preflight_reports_that_a_newer_run_supersedes_this_one_instead_of_refus
     assert "capi-homelab-cp-1-g7" in ending.sentence
 
 
-def test_preflight_exits_0_with_decision_bootstrapping_if_the_control_plane_is_not_initialised() -> None:
+def test_preflight_succeeds_and_reports_bootstrapping_if_the_control_plane_is_not_initialised_yet() -> None:
     ending = ask(snapshot(*OLD_CP, cluster=replace(CLUSTER, control_plane_initialized=False)))
     assert (ending.decision, ending.exit) == (Decision.BOOTSTRAPPING, Exit.DONE)
 
@@ -145,7 +147,7 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_preflight_reports_scaling_or_unhealthy_if_an_up_to_date_pool_has_extra_or_down_machines(
+def test_preflight_decides_scaling_or_unhealthy_if_an_up_to_date_pool_has_too_many_or_too_few_machines(
     machines: tuple,
 ) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
@@ -231,7 +233,7 @@ ACCEPTED: dict[str, tuple[Snapshot, dict[str, object]]] = {
 
 
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_safe_or_out_of_scope_configurations_are_accepted(case: str) -> None:
+def test_preflight_passes_if_the_configuration_is_safe_or_is_unsafe_only_outside_the_runs_scope(case: str) -> None:
     seen, changes = ACCEPTED[case]
     ending = ask(seen, **changes)
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE), ending.sentence
@@ -277,7 +279,7 @@ def with_check(timeout: timedelta | None, *machines: str) -> Snapshot:
     return replace(snapshot(*OLD_CP, *OLD_WORKERS), health_checks=(HealthCheck("boot", timeout, machines),))
 
 
-def test_remediating_run_is_refused_if_a_machine_health_check_times_out_before_stuck_after() -> None:
+def test_preflight_refuses_a_run_if_a_machine_health_check_would_remediate_sooner_than_the_run_itself() -> None:
     acting = {"maxRemediations": "1"}
     early = ask(with_check(timedelta(minutes=29), "w-1", "w-9"), **acting).sentence
     assert says(early, "[health-check]", "MachineHealthCheck boot", "29m", "(30m)")
@@ -312,7 +314,7 @@ def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget()
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_preflight_lets_the_run_proceed_if_control_plane_and_workers_are_each_on_their_last_machine() -> None:
+def test_preflight_passes_if_the_last_control_plane_machine_and_the_last_worker_are_both_being_replaced() -> None:
     """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
     resubmitted.
     """

@@ -39,7 +39,7 @@ def test_stale_etcd_member_forbids_remediation(member: Member, size: int) -> Non
 
 
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_leftover_etcd_member_without_a_machine_forbids_remediation_even_if_the_stuck_machine_left_etcd(
+def test_etcd_member_without_a_machine_forbids_remediating_a_stuck_machine_that_has_left_etcd(
     member: Member,
 ) -> None:
     """The exception is a stale member with the stuck machine's name and address, which looks the same as that machine's
@@ -122,7 +122,7 @@ def test_remediation_is_forbidden_if_a_control_plane_machine_has_no_host_name(nu
     assert "Q-unmatched" in rules(Told(cps, healthy(3), DARK))
 
 
-def test_two_machines_with_the_same_name_forbid_remediation() -> None:
+def test_remediation_is_forbidden_if_two_control_plane_machines_have_the_same_node_name() -> None:
     for first, second in ((0, 1), (1, 0), (1, 2), (2, 1)):
         for name in (f"node-{second}", f"node-{second}.lan", f"NODE-{second}"):
             cps = machines(3)

@@ -68,7 +68,7 @@ def test_refusal_to_remediate_for_etcd_quorum_names_the_rule_the_machine_and_the
         assert any(word in each.text for each in found), (word, found)
 
 
-def test_refusal_names_a_peer_that_was_not_queried() -> None:
+def test_refusal_to_remediate_names_the_etcd_peer_that_was_not_queried() -> None:
     told = Told(machines(3), healthy(3))
     views = {uid: view for uid, view in told.views().items() if uid != "uid-cp-2"}
     (found,) = why_not_lose(told.cps[0], told.cps[1:], views)

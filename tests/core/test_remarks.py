@@ -80,7 +80,7 @@ def test_orphaned_and_surplus_machines_are_reported_as_informational_findings_un
     assert said(snapshot(*four[:3], deleting("w-0"))) == [], "it is on its way out"
 
 
-def test_pauses_snapshot_notes_and_spec_changes_are_reported_as_informational_findings() -> None:
+def test_run_logs_a_paused_pool_or_a_changed_spec_as_information() -> None:
     paused = pool(WORKERS, generation=2, paused=("MachineSet x",))
     notes = replace(snapshot(pools=(pool(CP), paused)), notes=("read at v1beta1",), taken_at=after(9))
     pause, note, commit = said(snapshot(), notes)
@@ -90,7 +90,7 @@ def test_pauses_snapshot_notes_and_spec_changes_are_reported_as_informational_fi
     assert said(snapshot(cluster=replace(CLUSTER, paused=True)))[0].startswith("Cluster homelab is paused")
 
 
-def test_too_short_machine_health_check_timeout_gives_a_notice_only_while_remediation_is_disabled() -> None:
+def test_run_logs_a_too_short_machine_health_check_startup_timeout_only_if_remediation_is_disabled() -> None:
     """With remediation enabled, preflight refuses the run instead of reporting an informational finding."""
     hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]

@@ -29,7 +29,7 @@ def new(name: str, second: int = 10) -> Machine:
     return machine(name, created_at=after(second))
 
 
-def test_a_replacement_that_was_starting_before_the_run_counts_once_it_is_ready() -> None:
+def test_run_counts_a_machine_that_was_already_starting_as_replaced_once_it_becomes_ready() -> None:
     first = make_poll(RunState(NOON), starting("w-4", after(-60)), old("w-2"), old("w-3"))
     assert first.replaced == 0
     assert make_poll(lasting_part(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3

@@ -32,7 +32,7 @@ def test_workers_or_control_plane_prefix_limits_a_required_condition_to_those_ma
 
 
 @pytest.mark.parametrize("value", ["worker:A", "all:A", ":A", "workers:", "workers:workers:A"])
-def test_required_condition_with_an_invalid_scope_prefix_is_rejected(value: str) -> None:
+def test_required_conditions_parameter_with_an_invalid_scope_prefix_raises_bad_input(value: str) -> None:
     with pytest.raises(BadInput, match="requiredConditions"):
         read_parameters({"clusterName": "x", "requiredConditions": value})
 
@@ -55,7 +55,7 @@ def test_budget_violation_message_includes_why_machines_are_not_ready() -> None:
 
 
 @pytest.mark.parametrize(("enforce", "reported"), [("true", True), ("false", False)])
-def test_workers_only_run_reports_a_control_plane_machines_unmet_required_condition_only_in_enforce_mode(
+def test_workers_only_run_reports_unmet_conditions_of_the_control_plane_only_in_enforce_mode(
     enforce: str, reported: bool
 ) -> None:
     seen = snapshot(machine("cp-1", unmet=UNMET), machine("cp-2"), machine("cp-3"))

@@ -68,16 +68,16 @@ def test_too_many_machines_down_during_the_last_replacement_are_not_mistaken_for
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 
 
-def test_preflight_reports_the_cluster_as_unhealthy_if_a_machine_without_an_owner_is_also_not_ready() -> None:
+def test_preflight_reports_the_cluster_as_unhealthy_if_a_worker_and_an_orphaned_machine_are_not_ready() -> None:
     rest = (starting("w-4"), machine("w-2"), machine("w-3"))
     assert ask(snapshot(*rest, machine("w-9", pool="", foreign="has no owner"))).decision is Decision.ROLL
     assert ask(snapshot(*rest, starting("w-9", pool="", foreign="has no owner"))).decision is Decision.UNHEALTHY
 
 
-def test_two_new_not_ready_machines_in_a_pool_below_its_replica_count_violate_the_budget() -> None:
+def test_two_starting_workers_violate_the_budget_if_they_are_not_part_of_a_scale_up() -> None:
     assert rules(last([snapshot(*MORE)], parameters(), WORKERS)) == {"G2"}
 
 
-def test_budget_violation_fails_the_run_even_on_cached_data_if_the_pool_has_no_surplus_machine() -> None:
+def test_budget_violation_that_scaling_cannot_explain_fails_the_run_without_rereading_the_pools() -> None:
     seen = replace(snapshot(down("w-1"), down("w-2"), old("w-3")), whole=False)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED

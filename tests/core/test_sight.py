@@ -38,7 +38,7 @@ def test_run_fails_if_two_machines_are_deleting_even_while_the_workload_cluster_
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED
 
 
-def test_failed_connection_probe_alone_counts_as_an_outage() -> None:
+def test_failed_remote_connection_probe_condition_is_enough_to_count_as_a_workload_api_outage() -> None:
     looks = [snapshot(at=after(s), cluster=NO_PROBE) for s in (0, 20, 40, 60)]
     verdicts = watch(looks, parameters(), CP)
     assert all(v.exit is None for v in verdicts), "done is never concluded without sight"

@@ -41,7 +41,7 @@ def test_stuck_machine_raises_an_alert_even_while_another_is_waiting_for_min_rea
     assert pages(at(30, SETTLING, stuck, old("w-3")))
 
 
-def test_a_brief_failure_during_min_ready_seconds_is_no_stall() -> None:
+def test_brief_machine_failure_during_min_ready_seconds_sends_no_urgent_notification() -> None:
     assert not pages(at(35, SETTLING, down("w-2", ready_since=after(34 * 60)), old("w-3")))
 
 

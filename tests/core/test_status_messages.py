@@ -72,11 +72,11 @@ def test_identity_replica_and_strategy_changes_during_a_run_are_reported(
     assert says(finding, *facts)
 
 
-def test_new_spec_generation_or_change_to_an_out_of_scope_pool_does_not_end_the_run() -> None:
+def test_new_control_plane_generation_does_not_end_a_control_plane_only_run() -> None:
     assert found(snapshot(pools=(pool(CP, generation=2),)), scope="control-plane") == []
 
 
-def test_preflight_checks_are_repeated_after_a_spec_change_during_a_run_but_accept_a_paused_pool() -> None:
+def test_spec_change_during_a_run_makes_the_run_repeat_its_preflight_checks() -> None:
     new, held = pool(CP, generation=2), replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"})
     assert found(snapshot(cluster=held)) == []
     (said,) = found(snapshot(cluster=held, pools=(new, pool(WORKERS))))
@@ -101,7 +101,7 @@ def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() ->
     assert not last_word(leaving).commands
 
 
-def test_machine_lifecycle_stages_are_ranked_in_order_from_creation_to_deletion() -> None:
+def test_machines_progress_rank_increases_with_each_stage_from_creation_to_deletion() -> None:
     way = (
         starting("w-1"),
         starting("w-1", infrastructure_ready=True),
@@ -112,7 +112,7 @@ def test_machine_lifecycle_stages_are_ranked_in_order_from_creation_to_deletion(
     assert [rank(each) for each in way] == [0, 1, 2, 3, 4]
 
 
-def test_progress_is_tracked_separately_for_control_plane_and_workers_and_survives_a_flapping_machine() -> None:
+def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_the_workers() -> None:
     memory = RunState(started_at=NOON)
     for second, seen in enumerate(
         (

@@ -106,7 +106,7 @@ def test_starting_machines_count_as_a_scale_up_only_if_there_is_evidence_that_th
 
 
 @pytest.mark.parametrize("available", [0, 2])
-def test_last_machines_of_parallel_rollouts_are_not_mistaken_for_a_scale_up(available: int) -> None:
+def test_preflight_does_not_mistake_one_starting_machine_in_each_of_three_pools_for_a_scale_up(available: int) -> None:
     pools = [pool(WORKERS, name=name, uid=name, replicas=available + 1, generation=2) for name in "abc"]
     seen = snapshot(*(m for name in "abc" for m in workers(available, 1, name)), pools=(pool(CP), *pools))
     assert outcome(seen) == "waits"
@@ -118,7 +118,7 @@ def test_preflight_reports_an_unhealthy_pool_even_if_another_pool_is_scaling() -
     assert outcome(snapshot(joined(4), joined(5), joined(6), *workers(3, 2), pools=pools)) == "unhealthy"
 
 
-def test_run_starts_if_the_last_control_plane_machine_is_still_joining_while_workers_scale_down() -> None:
+def test_preflight_starts_a_run_if_a_control_plane_machine_is_starting_while_the_workers_scale_down() -> None:
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3"), *workers(4, 0))) == "roll"
 
 
@@ -154,6 +154,6 @@ def test_cluster_still_bootstrapping_after_the_timeout_is_unhealthy(age: int, ex
     assert result.decision == expected
 
 
-def test_workers_run_is_refused_while_the_control_plane_is_broken_even_if_workers_are_up_to_date() -> None:
+def test_preflight_refuses_a_workers_only_run_while_the_control_plane_is_broken() -> None:
     assert outcome(snapshot(joined(4), joined(5), joined(6)), scope="workers") == "refused"
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3")), scope="workers") == "converged"

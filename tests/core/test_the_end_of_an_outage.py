@@ -69,7 +69,7 @@ def test_machines_count_as_down_if_their_status_is_still_stale_a_minute_after_th
     assert alone.last.exit is None
 
 
-def test_api_outage_does_not_exempt_a_machine_from_the_budget_if_its_status_was_already_unknown() -> None:
+def test_machine_whose_status_was_unknown_before_an_api_outage_still_counts_as_down_during_it() -> None:
     step = Step(scope=WORKERS).see(
         make_poll(0), *(make_poll(s, ("w-2",)) for s in (10, 40, 71, 100)), make_poll(110, NAMES)
     )
@@ -115,7 +115,7 @@ def test_two_machines_being_deleted_at_once_violate_the_budget_even_during_a_wor
 # the ten-minute outage timeout
 
 
-def test_run_times_out_after_ten_minutes_of_api_outage_even_if_the_api_recovered_for_under_a_minute() -> None:
+def test_api_recovery_of_under_a_minute_does_not_restart_the_ten_minute_outage_timeout() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -129,7 +129,7 @@ def test_run_times_out_after_ten_minutes_of_api_outage_even_if_the_api_recovered
     assert step.see(make_poll(630, NAMES)).last.exit is Exit.TIMED_OUT
 
 
-def test_one_minute_of_connectivity_between_two_outages_resets_the_ten_minute_outage_timeout() -> None:
+def test_ten_minute_outage_timeout_starts_over_if_the_workload_api_is_reachable_for_one_minute() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -156,7 +156,9 @@ def test_outage_timeout_keeps_counting_across_pod_restarts() -> None:
 
 
 @pytest.mark.parametrize("back", [[631], [600, 635], [580, 600, 631]], ids=str)
-def test_step_does_not_time_out_for_a_long_outage_if_the_current_poll_shows_that_it_is_over(back: list[int]) -> None:
+def test_step_does_not_fail_with_an_outage_timeout_if_the_api_is_reachable_again_at_the_current_poll(
+    back: list[int],
+) -> None:
     """The management API may be down too, so the next poll during an outage can come minutes later."""
     step = Step().see(make_poll(0), make_poll(30, NAMES), make_poll(300, NAMES), *(make_poll(s) for s in back))
     assert set(step.exits) == {None}, step.last.sentence
@@ -178,14 +180,14 @@ def test_pod_restarted_during_an_outage_remembers_which_machines_were_down() -> 
     assert step.see(make_poll(41, NAMES, w_3=NEW)).last.exit is Exit.REFUSED
 
 
-def test_pod_restarted_just_before_an_outage_remembers_healthy_machines() -> None:
+def test_outage_just_after_a_pod_restart_does_not_fail_a_run_whose_machines_were_healthy() -> None:
     step = (
         Step(scope=WORKERS).see(make_poll(0), make_poll(20)).restart(40).see(make_poll(40, NAMES), make_poll(60, NAMES))
     )
     assert set(step.exits) == {None}
 
 
-def test_run_fails_if_its_pod_restarts_during_an_outage_and_the_run_state_was_too_large_to_save() -> None:
+def test_run_fails_if_its_pod_restarts_during_an_outage_and_its_state_did_not_fit_into_the_lease() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
@@ -274,7 +276,7 @@ def test_preflight_never_reports_the_cluster_as_up_to_date_while_a_machines_stat
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 
-def test_deleting_a_machine_violates_the_budget_if_a_peer_is_not_ready_but_not_if_it_is_unreachable() -> None:
+def test_during_a_deletion_another_not_ready_machine_fails_the_run_but_an_unreachable_one_does_not() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
         make_poll(0, machines=rolling), make_poll(30, NAMES, machines=rolling), make_poll(90, NAMES, machines=rolling)

@@ -63,7 +63,7 @@ def test_run_that_recorded_no_result_blocks_the_next_run_only_if_it_rebooted_or_
     assert SILENT.sentence in refused(SILENT, ACT)
 
 
-def test_only_an_unacknowledged_failure_of_another_run_blocks_a_run() -> None:
+def test_earlier_failed_run_blocks_a_new_run_unless_the_new_run_sets_the_acknowledge_parameter() -> None:
     assert refused(None) == ""
     assert refused(replace(BREACH, exit=0), ACT) == ""
     assert refused(BREACH, acknowledge="true") == ""
@@ -78,7 +78,7 @@ def test_earlier_failure_no_longer_blocks_a_run_once_one_of_that_runs_pools_has_
     assert refused(newer, scope="control-plane") != ""
 
 
-def test_failed_workers_run_also_blocks_a_following_run_of_all_pools() -> None:
+def test_after_a_failed_workers_only_run_preflight_also_refuses_a_run_for_the_whole_cluster() -> None:
     """A run's record lists only the pools in its own scope."""
     narrow = replace(BREACH, generations={"uid-workers": 1})
     assert refused(narrow, scope="workers") != ""
@@ -107,7 +107,7 @@ def test_preflight_waits_up_to_a_minute_if_a_machines_reported_status_is_stale()
     assert not too_soon(snapshot(), 0), "all are reported"
 
 
-def test_preflight_waits_for_a_workload_api_outage_to_end_unless_the_cluster_is_paused() -> None:
+def test_preflight_waits_for_a_workload_api_outage_to_end_but_does_not_wait_if_the_cluster_is_paused() -> None:
     away = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     assert too_soon(away, 3_600)
     assert not too_soon(replace(away, cluster=replace(CLUSTER, paused=True)), 0)
@@ -156,7 +156,7 @@ def test_run_on_other_pools_does_not_clear_an_earlier_runs_budget_violation() ->
     assert unseen(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
 
 
-def test_only_the_latest_of_two_unresolved_run_failures_is_kept() -> None:
+def test_lease_remembers_only_the_later_of_two_failed_runs() -> None:
     assert unseen(replace(BREACH, earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
@@ -168,5 +168,5 @@ def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_oth
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
-def test_retrying_a_run_does_not_forget_that_the_run_before_it_failed() -> None:
+def test_retried_run_still_sees_the_budget_violation_that_failed_the_previous_run() -> None:
     assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

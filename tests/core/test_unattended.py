@@ -41,7 +41,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_backstop_skips_a_control_plane_that_has_a_run_is_deleting_is_unlabeled_or_changed_a_week_ago(
+def test_periodic_resync_starts_a_run_only_for_a_recent_control_plane_change_that_has_none(
     case: str,
 ) -> None:
     watched, has_run, answer, why = CASES[case]

@@ -63,7 +63,7 @@ def test_timeout_message_says_so_if_the_run_was_only_waiting_for_the_cluster_to_
     assert "waiting for stability; " in found.sentence
 
 
-def test_workers_step_still_times_out_if_the_cluster_has_no_worker_pool() -> None:
+def test_workers_step_times_out_instead_of_waiting_forever_if_the_cluster_has_no_worker_pool() -> None:
     looks = [snapshot(pools=(pool(CP),), at=after(second)) for second in (0, 600)]
     assert last(looks, parameters(workersTimeout="10m"), WORKERS).exit is Exit.TIMED_OUT
 
@@ -94,7 +94,7 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_next_poll_is_due_when_the_grace_period_for_overlapping_control_plane_replacements_expires(
+def test_run_polls_again_as_soon_as_the_grace_period_for_two_down_control_plane_machines_ends(
     second: float, within: float
 ) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))

@@ -62,14 +62,14 @@ def test_approval_after_the_first_machine_is_required_even_if_the_pool_has_only_
     cluster.run(canary=canary).succeeded()  # the single machine has not changed
 
 
-def test_approval_is_asked_after_the_soak() -> None:
+def test_run_asks_for_approval_only_after_the_soak_time_has_ended() -> None:
     cluster = Cluster("w")
     run = cluster.run(canary=json.dumps({"": {"afterFirstMachine": True, "soak": "20m"}}))
     assert cluster.seconds - cluster.grants[0].at > 1200
     assert_suspended(run, 1)
 
 
-def test_after_a_new_commit_resuming_the_run_replaces_only_one_machine_and_asks_for_approval_again() -> None:
+def test_approval_of_an_outdated_spec_lets_one_machine_be_replaced_and_then_the_run_asks_again() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("cp")
@@ -88,7 +88,7 @@ def test_approval_does_not_cover_a_later_change_to_the_workers() -> None:
     assert_suspended(cluster.run(canary=WORKERS), 0)
 
 
-def test_a_commit_to_another_pool_needs_a_new_approval() -> None:
+def test_run_asks_for_approval_again_if_a_commit_changes_another_pool_while_it_waits() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("w")

@@ -48,7 +48,7 @@ def test_used_permit_does_not_become_valid_again_when_its_commit_is_reverted_and
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_broken_change_removes_only_one_machine_and_times_out(pool):
+def test_run_times_out_after_removing_only_one_machine_if_its_replacement_never_becomes_ready(pool):
     cluster = Cluster(pool)
     cluster.plan(f"{pool}-4", ready=NEVER)
     run = cluster.run()

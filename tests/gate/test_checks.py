@@ -150,7 +150,7 @@ def test_health_check_of_one_pool_also_delays_the_start_of_the_next_pools_rollou
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "removed"), [("workers/b", ["a-1", "a-2"]), ("workers/typo", [])])
-def test_failing_pool_check_does_not_block_earlier_pools_but_blocks_all_if_it_names_an_unknown_pool(
+def test_failing_health_check_of_one_pool_does_not_block_the_pools_that_roll_out_before_it(
     pool: str, removed: list[str]
 ) -> None:
     cluster = Checked("a", "b", workers={"a": 2, "b": 1}, check=replace(CHECK, pool=pool))

@@ -15,7 +15,7 @@ from tests.gate.harness import Cluster, Run
         (["cp", "a"], {"a-1": 1}, "outdated or unsettled"),
     ],
 )
-def test_safety_checker_used_by_the_gate_tests_detects_each_kind_of_unsafe_permit(changed, floors, objection):
+def test_safety_checker_of_the_test_suite_reports_permits_that_should_not_have_been_granted(changed, floors, objection):
     """Each RolloutPermit write in this test drops the previous permit, which still counts during the revocation grace
     period.
     """

@@ -48,7 +48,7 @@ def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("lag", [0.05, 3])
-def test_lagging_admission_cache_is_not_mistaken_for_an_inactive_gate(lag):
+def test_run_succeeds_even_if_the_admission_policy_briefly_sees_an_outdated_rollout_permit(lag):
     cluster = Cluster("cp")
     cluster.admission.lag = lag
     permits.patch(cluster, message="the previous run has just ended")
@@ -56,7 +56,7 @@ def test_lagging_admission_cache_is_not_mistaken_for_an_inactive_gate(lag):
 
 
 @pytest.mark.thorough
-def test_frozen_admission_cache_stops_permits_until_it_recovers():
+def test_run_grants_no_permit_while_the_admission_policy_sees_an_outdated_copy_of_the_rollout_permit():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", freeze, cluster)
     cluster.at(150, lambda: setattr(cluster.admission, "frozen", None))
@@ -78,7 +78,7 @@ def test_rollout_waits_until_a_deleted_rolloutpermit_is_recreated():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_removal_without_a_permit_is_reported_and_the_run_continues(pool):
+def test_run_logs_a_machine_that_was_removed_without_a_permit_and_still_succeeds(pool):
     cluster = Cluster(pool, timings=METAL)
     cluster.on_removal(f"{pool}-1", unbind, cluster)
     run = cluster.run()
@@ -90,7 +90,7 @@ def test_removal_without_a_permit_is_reported_and_the_run_continues(pool):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("bypass", [unbind, lambda c: permits.override(c, "Cluster/homelab")], ids=["dead", "open"])
-def test_budget_violation_with_a_bypassed_gate_fails_with_the_pause_command(bypass):
+def test_run_fails_and_suggests_pausing_if_the_budget_is_violated_while_the_gate_is_bypassed(bypass):
     cluster = Cluster("cp")
     for name in ("cp-4", "cp-5"):
         cluster.plan(name, ready=200)
@@ -130,7 +130,7 @@ def test_run_logs_who_opened_the_gate_for_a_pool_and_does_not_report_its_removal
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("target", ["machine", "pool"])
-def test_run_grants_no_permit_while_an_unused_manual_override_could_use_up_the_budget(target):
+def test_unused_manual_override_counts_against_the_unavailability_budget_and_delays_the_next_permit(target):
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.back_off()
     if target == "pool":

@@ -52,7 +52,7 @@ def random_rollout(random: Random) -> tuple[Cluster, dict[str, str]]:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_healthy_rollout_finishes_in_order_and_within_budget(seed):
+def test_healthy_rollout_follows_the_configured_pool_order_and_stays_within_the_unavailability_budget(seed):
     cluster, parameters = random_rollout(Random(seed))
     outdated = {machine.name for machine in cluster.machines() if not machine.up_to_date}
     run = cluster.run(**parameters)

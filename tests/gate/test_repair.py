@@ -10,7 +10,7 @@ from tests.gate.harness import CP, NEW, Cluster, W
 
 
 @pytest.mark.thorough
-def test_broken_worker_is_replaced_out_of_order_once_no_other_replacement_is_in_progress():
+def test_broken_worker_is_replaced_before_the_remaining_control_plane_machines_but_not_at_the_same_time():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=120)
     faults.not_ready(cluster, "w-3")
@@ -20,7 +20,7 @@ def test_broken_worker_is_replaced_out_of_order_once_no_other_replacement_is_in_
 
 
 @pytest.mark.thorough
-def test_run_with_an_exhausted_budget_proceeds_by_replacing_the_down_machine_first():
+def test_run_replaces_a_down_machine_first_if_that_machine_uses_up_the_unavailability_budget():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(60)
@@ -30,7 +30,7 @@ def test_run_with_an_exhausted_budget_proceeds_by_replacing_the_down_machine_fir
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_run_is_refused_with_too_many_machines_down_until_the_gate_is_opened_for_the_ones_it_names(down):
+def test_run_is_refused_while_too_many_machines_are_down_and_names_a_machine_to_open_the_gate_for(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
@@ -107,7 +107,7 @@ def test_scaling_an_up_to_date_deployment_needs_no_permit():
     assert (len(cluster.grants), run.logged("unpermitted")) == (3, "")
 
 
-def test_deadlock_of_missing_worker_and_control_plane_upgrade_is_reported_with_an_override_command():
+def test_run_suggests_gate_open_if_a_missing_worker_and_a_control_plane_upgrade_block_each_other():
     cluster = Cluster()
     cluster.change("cp", version=NEW)
     faults.delete(cluster, "w-1")
@@ -134,7 +134,7 @@ def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_
     assert (cluster.removed[0], cluster.judge.peak) == ("w-3", 1)
 
 
-def test_powered_off_worker_gets_no_permit_just_because_its_name_sorts_first():
+def test_powered_off_worker_gets_no_permit_even_though_its_name_is_first_in_the_deletion_order():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-1")
     cluster.advance(720)
@@ -142,7 +142,7 @@ def test_powered_off_worker_gets_no_permit_just_because_its_name_sorts_first():
     assert cluster.grants == []
 
 
-def test_no_permit_is_granted_if_a_worker_is_broken_but_a_healthy_one_is_annotated_for_deletion():
+def test_broken_worker_gets_no_permit_while_a_healthy_worker_has_the_delete_machine_annotation():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
     faults.annotate(cluster, "w-2", DELETE_MACHINE)
@@ -152,7 +152,7 @@ def test_no_permit_is_granted_if_a_worker_is_broken_but_a_healthy_one_is_annotat
 
 
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
-def test_worker_that_is_logged_as_next_follows_the_deletion_order_of_its_machine_deployment(api):
+def test_run_uses_the_machine_deployments_deletion_order_to_announce_which_worker_is_removed_next(api):
     cluster = Cluster("w", api=api)
     cluster.change("w", deletion_order="Newest")
     assert "w-3" in cluster.run(10, scope="workers").logged("next").splitlines()[0]
@@ -246,7 +246,7 @@ def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(poo
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
-def test_run_permits_an_old_machine_set_to_scale_to_zero_if_it_cannot_create_its_last_machine():
+def test_old_machine_set_that_cannot_create_its_missing_machine_gets_a_permit_to_scale_to_zero():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
@@ -287,7 +287,7 @@ def test_broken_worker_is_replaced_first_even_if_its_pool_is_later_in_the_rollou
 
 
 @pytest.mark.thorough
-def test_broken_worker_that_cannot_be_recreated_yet_is_kept_and_the_deadlock_is_reported():
+def test_run_fails_without_removing_a_broken_worker_that_cannot_be_recreated_yet():
     cluster = Cluster()
     for pool in ("cp", "w"):
         cluster.change(pool, version=NEW)
@@ -308,7 +308,7 @@ def test_a_powered_off_control_plane_machine_needs_a_manual_delete():
 
 
 @pytest.mark.thorough
-def test_scale_down_removes_a_broken_control_plane_machine_once_it_has_the_delete_machine_annotation():
+def test_control_plane_scale_down_removes_a_broken_machine_once_it_is_annotated_for_deletion():
     cluster = Cluster(control_planes=4)
     faults.not_ready(cluster, "cp-4")
     cluster.scale("cp", 3)

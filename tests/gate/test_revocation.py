@@ -52,7 +52,7 @@ REASONS = {
 
 
 @pytest.mark.parametrize("reason", REASONS)
-def test_permit_is_revoked_promptly_when_its_conditions_no_longer_hold(cluster, reason):
+def test_unused_permit_is_revoked_within_seconds_of_a_machine_failure_a_pause_or_a_new_commit(cluster, reason):
     cluster.after(60, REASONS[reason], cluster)
     cluster.run(90, scope="workers")
     assert 60 <= cluster.grants[0].ended - cluster.grants[0].at <= 63
@@ -95,7 +95,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
 
 
 @pytest.mark.thorough
-def test_budget_is_kept_if_a_stale_admission_cache_lets_a_controller_use_a_revoked_permit(cluster):
+def test_budget_is_not_exceeded_if_a_stale_admission_cache_lets_a_controller_use_a_revoked_permit(cluster):
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
     cluster.after(63, faults.recover, cluster, "c-1")
@@ -215,7 +215,7 @@ def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
 
 
 @pytest.mark.thorough
-def test_permit_for_a_broken_worker_is_not_used_on_a_healthy_one_with_the_delete_machine_annotation():
+def test_healthy_worker_annotated_for_deletion_is_not_removed_under_the_permit_of_a_broken_worker():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.back_off()
@@ -236,7 +236,7 @@ def test_scale_down_permit_is_revoked_when_the_pool_is_scaled_back_up():
 
 
 @pytest.mark.thorough
-def test_pod_restart_does_not_extend_the_time_allowed_for_controller_back_off(cluster):
+def test_pod_restart_does_not_extend_how_long_the_run_waits_for_a_controller_to_use_its_permit(cluster):
     def kill():
         raise Killed
 
@@ -246,7 +246,7 @@ def test_pod_restart_does_not_extend_the_time_allowed_for_controller_back_off(cl
 
 
 @pytest.mark.thorough
-def test_frequent_updates_to_another_machine_do_not_delay_the_revocation(cluster):
+def test_permit_is_revoked_promptly_even_if_another_machine_is_updated_every_second(cluster):
     """Watch events of an unrelated Machine use up the run's API rate limit; the permit must still
     be revoked promptly.
     """

@@ -29,7 +29,7 @@ def test_soak_after_each_machine_does_not_count_towards_timeouts_or_the_deadline
     assert pages(cluster) == []
 
 
-def test_deadline_still_limits_the_time_outside_soaks() -> None:
+def test_run_with_a_soak_time_still_times_out_if_the_replacements_themselves_exceed_the_deadline() -> None:
     cluster = Cluster("w", workers={"w": 9})
     assert cluster.run(canary=CANARY, scope="workers", deadline="1m").exit == 4
     assert not cluster.converged

@@ -27,7 +27,7 @@ def closed(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, period: timedelta,
     monkeypatch.setattr("guards.core.gate.waits.SCHEDULED", (feature,))
 
 
-def test_early_resume_grants_no_permit_and_a_week_long_suspension_does_not_time_out(
+def test_resuming_a_suspended_run_before_its_wait_is_over_grants_no_permit_and_suspends_it_again(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     cluster = Cluster("w", workers={"w": 1})
@@ -53,7 +53,7 @@ def test_unused_permit_is_revoked_before_the_run_suspends_itself(monkeypatch: py
     assert cluster.removed == []
 
 
-def test_run_waits_in_its_pod_once_it_has_been_suspended_the_maximum_number_of_times(
+def test_run_that_has_reached_its_limit_of_suspensions_keeps_its_pod_running_while_it_waits(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", 1)

@@ -119,7 +119,7 @@ def test_control_plane_commit_made_while_waiting_for_a_window_is_rolled_out_in_t
     assert [grant.at >= 2 * HOUR for grant in cluster.grants] == [True] * 3
 
 
-def test_run_fails_if_a_worker_commit_arrives_while_it_waits_for_a_maintenance_window() -> None:
+def test_run_fails_if_the_workers_spec_changes_while_it_waits_for_a_maintenance_window() -> None:
     cluster = Cluster("w")
     cluster.after(HOUR, lambda: cluster.commit("w"))
     cluster.run(windows="02:00 6h").refused("new-run")
@@ -127,7 +127,9 @@ def test_run_fails_if_a_worker_commit_arrives_while_it_waits_for_a_maintenance_w
 
 
 @pytest.mark.parametrize("windows", ["00:00 30s", "00:00 6h Nowhere/Land"], ids=["too short", "unknown zone"])
-def test_control_plane_scale_down_is_refused_if_the_window_is_too_short_or_has_an_unknown_zone(windows: str) -> None:
+def test_control_plane_scale_down_gets_no_permit_if_the_maintenance_window_is_too_short_or_invalid(
+    windows: str,
+) -> None:
     cluster = Cluster(control_planes=5)
     cluster.scale("cp", 3)
     cluster.advance(5)

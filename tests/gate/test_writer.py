@@ -48,7 +48,7 @@ FENCES = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fence", FENCES)
-def test_pod_that_lost_its_lease_or_workflow_grants_no_permit(fence):
+def test_pod_grants_no_permit_once_its_lease_is_lost_or_its_workflow_is_no_longer_running(fence):
     cluster = Cluster("cp")
     run = Run(cluster)
     cluster.once(

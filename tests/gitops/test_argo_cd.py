@@ -33,7 +33,7 @@ def test_one_commit_triggers_an_enforced_rollout(site: Installation) -> None:
     assert site.runs() - before == {name}
 
 
-def test_commit_that_changes_only_workers_is_held_until_the_user_submits_a_run(site: Installation) -> None:
+def test_commit_that_changes_only_workers_replaces_no_machine_until_the_user_submits_a_run(site: Installation) -> None:
     lab, before = site.lab, site.runs()
     site.hold_workers()
     hint = re.compile(r"held .*(capi-rollout submit --scope workers.*)")
@@ -74,7 +74,7 @@ def test_overrides_for_one_machine_and_one_pool_survive_self_heal(site: Installa
     ]
 
 
-def test_label_disables_the_gate_despite_argo_cd_self_heal_even_if_the_permit_crd_is_missing(
+def test_namespace_label_disables_the_gate_even_with_argo_cd_self_heal_and_a_missing_permit_crd(
     site: Installation,
 ) -> None:
     lab, repository = site.lab, site.repository

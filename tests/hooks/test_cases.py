@@ -79,7 +79,7 @@ def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_bef
     assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
 
 
-def test_after_machine_hook_also_runs_for_a_new_machine_that_became_ready_and_was_deleted_between_runs():
+def test_after_machine_hook_runs_for_a_machine_that_became_ready_and_was_deleted_while_no_run_was_active():
     lab = Hooked("w", workers={"w": 2})
     lab.plan("w-3", ready=100)
     lab.run(until=lambda: lab.machine("w-3") and lab.machine("w-3").node and lab.seconds > 80)
@@ -102,7 +102,7 @@ def test_next_run_executes_after_machine_hook_for_a_manually_deleted_machine():
 
 
 @pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
-def test_scale_down_runs_the_after_hook_for_all_machines_and_the_before_hook_only_for_permitted_ones(pool, replicas):
+def test_scale_down_runs_after_hooks_for_all_removed_machines_but_before_hooks_only_if_a_permit_is_used(pool, replicas):
     lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
     lab.run().succeeded()
     lab.scale(pool, replicas)
@@ -146,7 +146,7 @@ def test_machine_updated_in_place_is_passed_to_hooks_as_its_own_successor():
     assert [call.machine for call in lab.called(BEFORE)] == lab.permitted
 
 
-def test_exempt_pool_gets_no_hooks():
+def test_no_hooks_run_for_the_machines_of_an_exempt_pool():
     lab = Hooked(workers={"w": 1, "cloud": 2})
     lab.admission.exempt.add("cloud")
     lab.judge_ignores("cloud")
@@ -170,7 +170,7 @@ def test_hooks_do_not_start_while_the_run_waits_for_a_window_an_approval_or_a_ch
     assert (lab.calls[0].started >= 1200, len(run.suspensions)) == (True, int(wait != "check"))
 
 
-def test_first_machine_approval_is_requested_after_that_machines_hooks_have_run():
+def test_approval_after_the_first_machine_is_requested_only_once_its_after_machine_hooks_have_run():
     lab = Hooked("w", workers={"w": 2})
     lab.at(600, lambda: lab.last.approve())
     run = lab.run(**canary(afterFirstMachine=True))
@@ -182,7 +182,7 @@ def test_first_machine_approval_is_requested_after_that_machines_hooks_have_run(
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_run_interrupts_its_wait_for_a_window_or_approval_to_replace_a_broken_machine_with_hooks(wait):
+def test_broken_machine_is_replaced_and_its_hooks_run_while_the_run_awaits_a_window_or_approval(wait):
     lab = Hooked("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **wait)

@@ -88,7 +88,7 @@ def test_all_unfinished_hooks_are_named_in_one_waiting_message():
     assert [*wait_for({START: ("a", "b"), BEFORE: ("c",)}), *wait_for({})] == [Wait("hook", reason, key=ROUTINE)]
 
 
-def test_machine_replacement_waits_for_its_after_machine_hook_until_that_hook_is_done():
+def test_machine_replacement_is_not_complete_until_its_after_machine_hook_has_finished():
     poll = make_poll(**hooks())
     assert [each.reason for each in after_hooks(poll, PENDING)] == ["waiting for the hooks afterMachine (purge)"]
     assert list(after_hooks(poll, replace(PENDING, pending=()))) == []
@@ -130,7 +130,7 @@ def test_record_of_a_removed_machine_stores_the_results_of_its_successful_before
     )
 
 
-def test_stored_hook_inputs_are_dropped_from_the_replacement_record_if_its_pool_no_longer_has_hooks():
+def test_pending_hook_inputs_are_discarded_once_the_machines_pool_has_no_hooks_configured():
     record = replace(PENDING, permitted=GONE)
     assert with_pending_hooks(make_poll(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
 
@@ -145,13 +145,15 @@ def test_stored_hook_inputs_are_dropped_from_the_replacement_record_if_its_pool_
     ],
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
-def test_inputs_for_a_machines_after_hooks_are_saved_while_it_has_a_permit(record, stored, result, expected):
+def test_replacement_record_stores_the_inputs_for_after_machine_hooks_once_the_machine_has_a_permit(
+    record, stored, result, expected
+):
     memory = in_round("cp-1", ran(BEFORE, prepare=result))
     poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_saved_inputs_for_after_hooks_are_dropped_if_the_machine_loses_its_permit_or_pool():
+def test_inputs_stored_for_after_machine_hooks_are_dropped_if_the_permit_is_gone_or_the_pool_is_deleted():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -184,7 +186,7 @@ def test_new_machine_that_disappears_between_polls_without_a_permit_gets_its_own
 
 
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
-def test_machine_recorded_as_its_own_replacement_gets_after_machine_hooks_only_if_updated_in_place(in_place, expected):
+def test_record_whose_old_and_new_machine_are_the_same_runs_after_hooks_only_for_an_in_place_update(in_place, expected):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
     assert with_pending_hooks(control_plane(), record).pending == expected
 
@@ -199,7 +201,7 @@ def test_machine_recorded_as_its_own_replacement_gets_after_machine_hooks_only_i
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_new_machines_available_time_is_reset_when_the_last_of_its_after_machine_hooks_succeeds(
+def test_new_machine_counts_as_available_only_from_when_its_last_after_machine_hook_succeeded(
     pending, failure, since, left, expected
 ):
     record = replace(PENDING, pending=pending, available_at=since)
@@ -219,6 +221,8 @@ def test_new_machines_available_time_is_reset_when_the_last_of_its_after_machine
         ([], {"stage": Stage.REPLACE}, False),
     ],
 )
-def test_hooks_count_as_running_until_every_requested_hook_phase_has_finished(runs, changes, running):
+def test_hooks_count_as_running_until_both_before_rollout_and_before_machine_hooks_have_finished(
+    runs, changes, running
+):
     memory = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
     assert has_running_hooks(make_poll(memory=memory)) is running

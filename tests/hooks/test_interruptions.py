@@ -63,13 +63,13 @@ def test_run_with_hooks_is_refused_if_its_workflow_lacks_the_steps_that_would_ca
     assert (run.exit, lab.grants, lab.calls) == (3, [], [])
 
 
-def test_run_without_hooks_succeeds_even_if_the_workflow_cannot_add_argo_steps_for_each_machine():
+def test_run_without_hooks_succeeds_even_if_the_argo_steps_that_display_its_progress_do_not_run():
     lab = Hooked("w", hooks={})
     lab.has_rounds = False
     lab.run().succeeded()
 
 
-def test_run_ends_and_asks_for_a_new_run_when_the_workflow_is_too_large_to_add_another_hook():
+def test_run_fails_and_asks_for_a_new_run_when_its_workflow_object_has_no_room_for_more_hook_steps():
     lab = Hooked("w")
     lab.full_after = 2
     lab.run().refused("new-run")

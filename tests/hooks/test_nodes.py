@@ -61,21 +61,21 @@ def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_st
 @pytest.mark.parametrize(
     ("key", "size", "full"), [("compressedNodes", FULL, True), ("compressedNodes", 9, False), ("message", FULL, False)]
 )
-def test_only_the_compressed_nodes_field_decides_whether_a_workflow_is_at_its_size_limit(key, size, full):
+def test_large_workflow_counts_as_at_its_size_limit_only_if_argo_has_already_compressed_its_nodes(key, size, full):
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_number_of_the_latest_machine_replacement_is_read_only_from_pods_that_succeeded():
+def test_only_succeeded_pods_determine_which_machine_replacement_the_workflow_displayed_last():
     phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
 
-def test_pool_is_not_listed_as_started_if_argo_skipped_its_machine_step():
+def test_skipped_argo_step_does_not_count_as_a_machine_replacement_in_its_pool():
     nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_argo_node_of_the_workers_step_is_found_in_the_same_step_group_as_its_per_machine_steps():
+def test_steps_that_run_a_machines_hooks_find_the_workers_step_that_runs_in_parallel_with_them():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -84,13 +84,13 @@ def test_argo_node_of_the_workers_step_is_found_in_the_same_step_group_as_its_pe
     assert [supervisor_of(nodes, each, "workers") for each in ("second", "third")] == [nodes["second"], {}]
 
 
-def test_hook_results_are_read_from_the_workflow_status_unless_they_exceed_4_kib():
+def test_hook_result_larger_than_4_kib_is_dropped_when_reading_the_workflow_status():
     nodes = phase_nodes("before-machine", "Succeeded", outputs=inputs(a="x" * 4096, b="x" * 4097))
     assert list(hook_runs(nodes)) == [HookRun(7, BEFORE, ("a", "b"), "", {"a": "x" * 4096})]
 
 
 @pytest.mark.parametrize("phase", ["Pending", "Running", "Skipped"])
-def test_pending_running_or_skipped_hook_phase_is_not_reported_as_a_hook_run(phase):
+def test_no_hook_result_is_read_from_an_argo_node_that_is_pending_running_or_skipped(phase):
     assert list(hook_runs(phase_nodes("before-machine", phase))) == []
 
 

@@ -51,7 +51,7 @@ def test_next_run_retries_a_failed_after_machine_hook_if_the_new_machine_needs_i
     assert [c.ok for c in lab.called(AFTER, f"{pool}-{n}")] == [False, True], run.sentence
 
 
-def test_run_fails_if_a_per_machine_workflow_pod_fails_permanently(monkeypatch):
+def test_run_fails_if_the_pod_that_displays_a_machines_replacement_in_argo_fails_permanently(monkeypatch):
     stage = "replace"
     lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._pod, []
 
@@ -69,7 +69,7 @@ def test_run_fails_if_a_per_machine_workflow_pod_fails_permanently(monkeypatch):
     run.refused("hook")
 
 
-def test_before_hook_that_fails_after_the_window_closed_fails_the_run():
+def test_failed_before_machine_hook_fails_the_run_even_if_the_maintenance_window_has_closed():
     lab = Hooked("w")
     lab.seconds_of[BEFORE] = 1000
     lab.fail(BEFORE)
@@ -102,7 +102,7 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
     assert lab.removed == []
 
 
-def test_run_fails_if_a_newly_configured_hook_has_no_step_in_the_already_running_workflow(monkeypatch):
+def test_run_fails_if_a_hook_was_configured_after_its_workflow_started_and_so_cannot_be_executed(monkeypatch):
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
     stores(monkeypatch)
     monkeypatch.setattr(argo, "ORDER", tuple(each for each in argo.ORDER if each != BEFORE))

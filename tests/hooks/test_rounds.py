@@ -21,7 +21,7 @@ def test_workflow_shows_a_step_for_every_replaced_machine_once_and_in_order(late
     assert [(each.machine, each.phase) for each in run.rounds] == [(name, "Succeeded") for name in lab.removed]
 
 
-def test_without_hooks_permits_are_not_delayed_by_slow_pods_that_only_show_progress_in_argo():
+def test_slow_pods_that_only_display_progress_in_the_argo_ui_do_not_delay_permits():
     lab = Hooked("w", hooks={})
     lab.latency = 100
     lab.run().succeeded()
@@ -38,7 +38,7 @@ def test_workflow_shows_soak_and_health_check_as_stages_of_a_machines_replacemen
     assert only.ended > max(600, lab.available_at("w-2") + SOAK)
 
 
-def test_unfinished_replacement_shows_as_failed_in_argo_and_as_succeeded_in_the_run_that_finishes_it():
+def test_argo_shows_a_replacement_as_failed_in_the_run_that_leaves_it_and_as_succeeded_in_the_next():
     lab = Hooked("w", workers={"w": 1}, hooks={})
     lab.plan("w-2", ready=500)
     assert [(each.machine, each.phase) for each in lab.run(**SOAKING).rounds] == [("w-1", "Failed")]

@@ -134,7 +134,7 @@ def test_after_machine_hook_does_not_wait_for_a_required_condition_that_depends_
 
 
 @pytest.mark.parametrize("wait", [SOAK, STABLE], ids=["soak", "stableFor"])
-def test_soak_and_stable_for_periods_start_after_the_after_machine_hook(wait):
+def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has_ended(wait):
     lab = Hooked("w", workers={"w": 2}, hooks={"": {AFTER: ["purge"]}})
     lab.seconds_of[AFTER] = 250
     if wait == STABLE:
@@ -232,7 +232,7 @@ def test_result_of_a_single_before_hook_is_passed_to_an_after_hook_with_a_differ
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["007"]
 
 
-def test_after_hook_gets_the_result_of_the_before_hook_of_the_same_name_if_there_are_several():
+def test_with_several_before_hooks_each_after_hook_gets_the_result_of_the_one_with_its_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
     odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
     lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")
@@ -250,7 +250,7 @@ def test_hook_result_over_4_kib_is_passed_as_empty(result, kept):
     assert [call.values["prepared"] for call in lab.called(AFTER)] == [result if kept else ""]
 
 
-def test_after_machine_hooks_get_an_empty_prepared_input_if_the_before_machine_result_is_too_large():
+def test_before_machine_hook_result_that_is_too_large_is_not_passed_to_the_after_machine_hooks():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["ticket", "disks"], AFTER: ["disks", "other"]}})
     lab.result_of = lambda call: "x" * 5000 if call.name == "disks" else "ticket 7"
     lab.run().succeeded()

@@ -106,7 +106,7 @@ def test_malformed_bmc_field_makes_the_precondition_unknown_without_leaking_its_
     ("enabled", "denied", "expected"),
     [("", "", {Status.FAILED}), ("", "Server", None), ("hosts", "Server", {Status.UNKNOWN})],
 )
-def test_plan_always_reports_bad_hosts_but_reports_rbac_denials_only_if_the_precondition_is_enabled(
+def test_plan_reports_unusable_hosts_even_if_the_hosts_precondition_is_not_enabled(
     enabled: str, denied: str, expected: object
 ) -> None:
     api = Api(rack_of(Sidero), denied)

@@ -97,7 +97,7 @@ def test_containerfile_has_the_same_user_env_base_and_paths_as_the_image_build_s
     assert f"rm -r /{build.HOME}/bin /{build.HOME}/*.dist-info/RECORD /{build.HOME}/{build.UNUSED}" in CONTAINERFILE
 
 
-def test_lock_file_has_hashed_step_dependencies_and_no_cli_dependencies() -> None:
+def test_image_lock_file_pins_its_dependencies_by_hash_and_omits_those_that_only_the_cli_needs() -> None:
     recipe = tomllib.loads((ROOT / "pyproject.toml").read_text())
     step, project = recipe["dependency-groups"]["step"], recipe["project"]
     dependencies = recipe["project"]["dependencies"]

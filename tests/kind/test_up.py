@@ -12,7 +12,7 @@ from tests.kind.conftest import ARGO, Machine
 FLAGS = ("--node-ready", "15s")
 
 
-def test_up_from_scratch_runs_install_steps_in_order(machine: Machine) -> None:
+def test_cluster_up_command_runs_the_install_steps_in_order_when_no_kind_cluster_exists(machine: Machine) -> None:
     cluster.up("capi", FLAGS)
     order = ["kind create cluster", "kubectl apply", "docker build", "clusterctl init", "kubectl wait deployments"]
     firsts = [next(n for n, line in enumerate(machine.called) if line.startswith(begin)) for begin in order]
@@ -35,7 +35,7 @@ def test_half_created_node_is_recreated(machine: Machine) -> None:
     )
 
 
-def test_a_stopped_node_is_started(machine: Machine) -> None:
+def test_up_restarts_a_stopped_kind_node_instead_of_creating_a_new_cluster(machine: Machine) -> None:
     cluster.up("api", FLAGS)
     machine.node = "exited"
     machine.called.clear()

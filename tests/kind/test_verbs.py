@@ -97,7 +97,7 @@ def test_talos_lab_command_redeploys_the_fake_talos_provider_with_new_flags(on_k
     assert on_kind.did("kubectl -n talos-lab rollout status")
 
 
-def test_down_command_removes_the_kind_node_and_its_state_folder(on_kind: Machine, shell: Shell) -> None:
+def test_down_with_purge_deletes_the_kind_cluster_and_its_state_folder(on_kind: Machine, shell: Shell) -> None:
     assert shell("down --purge")[0] == 0
     assert (on_kind.node, on_kind.folder.exists()) == ("", False)
 
@@ -116,7 +116,9 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize("words", REFUSALS)
-def test_commands_incompatible_with_kind_are_refused(on_kind: Machine, shell: Shell, words: str) -> None:
+def test_cluster_script_refuses_subcommands_that_do_not_work_on_a_kind_cluster(
+    on_kind: Machine, shell: Shell, words: str
+) -> None:
     code, said = shell(words)
     assert (code, REFUSALS[words] in said) == (1, True)
 

@@ -20,7 +20,7 @@ def test_kind_is_pluralized_to_resource_name(kind: str, resource: str) -> None:
     assert pluralized(kind) == resource
 
 
-def test_non_infrastructure_group_or_kind_is_rejected_with_reason() -> None:
+def test_validation_explains_why_a_group_or_kind_cannot_be_that_of_an_infrastructure_machine() -> None:
     assert no_infrastructure("infrastructure.example.com", "MetalMachine") is None
     expected = "its group is 'apps', expected one like infrastructure.cluster.x-k8s.io"
     assert no_infrastructure("apps", "MetalMachine") == expected

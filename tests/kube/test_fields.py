@@ -45,7 +45,7 @@ NAMED = {"kind": "Machine", "metadata": {"namespace": "default", "name": "w-1"}}
         (fields.texts, "a"), (fields.texts, [1]), (fields.strings, {"a": 1}), (fields.strings, {"a": None}),
     ],
 )  # fmt: skip
-def test_a_wrong_type_is_malformed(reader, value) -> None:  # type: ignore[no-untyped-def]
+def test_reading_a_field_with_a_wrong_type_or_value_raises_malformed_error(reader, value) -> None:  # type: ignore[no-untyped-def]
     with pytest.raises(Malformed, match=r"Machine default/w-1: spec\.x"):
         reader({**NAMED, "spec": {"x": value}}, "spec", "x")
 

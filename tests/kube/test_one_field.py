@@ -93,7 +93,7 @@ def test_metadata_readers_return_labels_annotations_owner_and_creation_time() ->
     assert made.tzinfo is UTC, "and not the zone of this machine: messages write it with a Z"
 
 
-def test_condition_is_parsed_and_least_healthy_status_wins_among_duplicates() -> None:
+def test_parser_returns_the_least_healthy_condition_if_an_object_has_several_of_the_same_type() -> None:
     def row(status: str, reason: str) -> dict[str, str]:
         return {
             "type": "Ready",

@@ -49,7 +49,9 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
     assert looks[-1][0] - looks[0][0] < 60, "and it does look"
 
 
-def test_first_poll_does_not_delay_first_watch_event(server: Served, time: FakeTime) -> None:
+def test_requests_of_the_first_poll_do_not_make_the_rate_limiter_delay_the_first_watch_event(
+    server: Served, time: FakeTime
+) -> None:
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
     eye.poll()

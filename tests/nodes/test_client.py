@@ -63,7 +63,9 @@ def members(backends: list[Backend]) -> Servers:
     return Servers(lambda: [each.address for each in backends])
 
 
-def test_acknowledged_write_counts_as_lost_when_it_is_missing_or_has_another_value(backends: list[Backend]) -> None:
+def test_measuring_client_counts_an_acknowledged_write_as_lost_if_it_is_later_missing_or_changed(
+    backends: list[Backend],
+) -> None:
     writer, stored = Writer(ConfigMaps(Server(backends[0].address))), backends[0].stored
     for _ in range(3):
         writer.step()
@@ -73,7 +75,9 @@ def test_acknowledged_write_counts_as_lost_when_it_is_missing_or_has_another_val
     assert writer.lost() == [stored[0]["metadata"]["name"], missing["metadata"]["name"]]
 
 
-def test_a_rejected_write_is_not_acknowledged(backends: list[Backend]) -> None:
+def test_write_loss_measuring_client_does_not_count_a_write_that_got_http_503_as_acknowledged(
+    backends: list[Backend],
+) -> None:
     writer = Writer(ConfigMaps(Server(backends[0].address)))
     backends[0].code = 503
     with pytest.raises(Unavailable):

@@ -35,7 +35,7 @@ def test_send_has_time_and_size_limits_and_redirect_counts_as_failure(
     assert (limits.connect, limits.read, limits.body) == (3, 3, 1024 * 1024)
 
 
-def test_final_message_is_retried_for_a_minute_marked_as_repeat() -> None:
+def test_undelivered_final_notification_is_retried_for_a_minute_and_each_retry_is_marked_as_a_repeat() -> None:
     clock, receiver = StandingClock(NOON), Mock(**{"send.return_value": "it is away"})
     assert notify.tell_end(clock, receiver, ASKED, END, None) == "; notification not sent: it is away"
     assert [call.args[0].repeat for call in receiver.send.call_args_list] == [False, *[True] * 6]

@@ -81,7 +81,7 @@ def test_alertmanager_is_sent_an_active_alert_every_minute(inbox: Inbox, tmp_pat
 
 
 @pytest.mark.thorough
-def test_exit_handler_resends_the_failure_alert_even_if_alertmanager_already_accepted_it(
+def test_exit_handler_repeats_the_failure_alert_to_alertmanager_even_though_a_step_already_delivered_it(
     inbox: Inbox, tmp_path: Path
 ) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, Notify.ALERTMANAGER, url=inbox.url)
@@ -129,7 +129,9 @@ def test_budget_violation_sends_one_failure_notification_that_includes_the_pause
 
 
 @pytest.mark.thorough
-def test_report_step_resends_failure_that_step_could_not_deliver(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_resends_a_failure_notification_that_an_earlier_step_could_not_deliver(
+    inbox: Inbox, tmp_path: Path
+) -> None:
     inbox.answers = [200, 503, 503]
     world, to = bench("second-failure"), receiver(tmp_path, url=inbox.url)
     result = step(world, to)
@@ -140,7 +142,7 @@ def test_report_step_resends_failure_that_step_could_not_deliver(inbox: Inbox, t
 
 
 @pytest.mark.thorough
-def test_report_step_lists_both_lease_release_and_notification_failures(
+def test_report_step_mentions_both_errors_if_releasing_the_lease_and_sending_the_notification_fail(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world = bench("second-failure")
@@ -181,7 +183,7 @@ def test_unusable_notification_secret_is_logged_without_leaking_url(
     assert SECRET not in world.text + kept(world)
 
 
-def test_report_step_notifies_preflight_refusal(inbox: Inbox, tmp_path: Path) -> None:
+def test_report_step_sends_a_failure_notification_if_preflight_refused_the_run(inbox: Inbox, tmp_path: Path) -> None:
     world = bench()
     ended(world, Result(Exit.REFUSED, "TalosControlPlane homelab-cp: maxSurge is 1 [max-surge]"), "preflight")
     step(world, receiver(tmp_path, url=inbox.url), "report")

@@ -39,7 +39,7 @@ def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
     assert run.exit == Exit.DONE, run.log
 
 
-def test_pod_killed_after_storing_its_result_in_the_lease_exits_with_that_result_on_restart() -> None:
+def test_restarted_pod_exits_with_the_result_that_the_killed_pod_had_stored_in_the_lease() -> None:
     """Check that a restarted pod exits with the code 3 that the killed pod had stored in the Lease, not with 0.
 
     The stored result is final. Only a new run may accept the changed replica count as its baseline (F-E10).
@@ -50,7 +50,7 @@ def test_pod_killed_after_storing_its_result_in_the_lease_exits_with_that_result
     assert (killed.exit, killed.rules) == (whole.exit, whole.rules) == (Exit.REFUSED, {"replicas"}), killed.log
 
 
-def test_run_succeeds_with_one_control_plane_machine_starting_one_deleting_and_one_lacking_conditions() -> None:
+def test_control_plane_machine_with_missing_conditions_does_not_fail_an_otherwise_normal_rollout() -> None:
     """Check that the run waits instead of failing with G2 (too many machines down) when one control-plane machine has
     unreadable conditions, one is starting and one is deleting.
 

@@ -113,7 +113,7 @@ def test_oracle_detects_violation_of_each_safety_rule(wrong: Callable[[Reckless]
     assert step.broken == rules, step.judge.offences
 
 
-def test_oracle_reports_safety_rule_s4_when_max_remediations_is_exceeded() -> None:
+def test_safety_checker_reports_rule_s4_when_a_run_remediates_more_often_than_allowed() -> None:
     step = Reckless(allowed=1)
     quietly(step)
     assert step.broken == ["S-4"]

@@ -38,7 +38,7 @@ BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100)
         ("finishes", SINGLE, {"window": (0, 1)}),
     ],
 )
-def test_oracle_reports_violation_when_run_has_weaker_settings_than_the_scenario_requires(
+def test_safety_checker_detects_a_run_that_skips_or_shortens_a_required_soak_check_approval_or_window(
     invariant: str, scenario: Scenario, weaker: dict
 ) -> None:
     assert invariant in Rollout(scenario, replace(scenario, **weaker)).play()
@@ -53,7 +53,7 @@ def test_oracle_reports_violation_when_run_has_weaker_settings_than_the_scenario
         ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
     ],
 )
-def test_invariant_checker_detects_failures_that_are_provoked_with_bad_run_parameters(
+def test_invariant_checker_reports_a_violation_when_a_run_is_given_deliberately_bad_parameters(
     invariant: str, scenario: Scenario, parameters: dict
 ) -> None:
     assert invariant in Rollout(scenario, **parameters).play()

@@ -59,7 +59,7 @@ OPEN = {
 
 
 @pytest.mark.parametrize(("state", "pools"), **cases(OPEN))
-def test_pool_needs_no_permits_if_it_is_exempt_or_an_operator_has_opened_its_gate(state, pools):
+def test_pool_needs_no_permits_if_it_is_exempt_or_an_operator_has_overridden_the_gate_for_it(state, pools):
     snapshot = make_poll(**state).snapshot
     assert [pool.name for pool in snapshot.pools if accounting.is_open(snapshot, pool)] == pools
 
@@ -76,9 +76,7 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_permit_counts_as_already_granted_by_a_manual_override_only_if_both_allow_the_same_removal(
-    entry, by_hand, expected
-):
+def test_manual_override_stands_in_for_a_permit_only_if_it_allows_the_same_machine_removal(entry, by_hand, expected):
     assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -105,12 +103,12 @@ UNAVAILABLE = {
 
 
 @pytest.mark.parametrize(("pool", "state", "count"), **cases(UNAVAILABLE))
-def test_unavailable_count_assumes_every_permit_is_used(pool, state, count):
+def test_machines_that_have_a_removal_permit_are_counted_as_already_unavailable(pool, state, count):
     poll = make_poll(**state)
     assert accounting.unavailable(poll, pool_of(poll, pool)) == count
 
 
-def test_proposed_permit_is_added_to_stored_permits_when_counting_unavailable_machines():
+def test_count_of_unavailable_machines_includes_both_the_granted_permits_and_a_proposed_one():
     poll = make_poll(permits=[CP1])
     assert accounting.unavailable(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
 

@@ -107,21 +107,21 @@ def test_permit_is_granted_only_after_all_objects_are_listed_again():
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_worker_permit_is_granted_one_poll_after_the_new_machine_set_is_recorded_in_the_rollout_permit():
+def test_run_records_the_new_machine_set_first_and_grants_the_worker_permit_only_at_the_next_poll():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
-def test_used_worker_permit_logs_the_replacement_and_clears_the_current_sets_field_of_the_rollout_permit():
+def test_once_a_worker_permit_is_used_the_start_of_the_machines_replacement_is_logged():
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
     assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
-def test_rollout_permit_is_still_updated_and_keeps_its_permits_after_the_workflow_is_stopped():
+def test_rollout_permit_status_is_still_written_with_its_existing_permits_after_argo_stop():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
     assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
@@ -136,7 +136,7 @@ def test_machine_updated_in_place_can_be_granted_a_second_permit():
 
 
 @pytest.mark.parametrize("change", [{"cluster": HOLD}, {"cp": "old old+marked old"}])
-def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admission_policy(change):
+def test_permit_is_revoked_even_if_the_poll_used_cached_objects_and_the_admission_policy_is_missing(change):
     step = Step(cp=OLD, permits=[CP1])
     step.policy = None
     step.put("Lease", NAME)
@@ -146,7 +146,7 @@ def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admissio
     assert step.events == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_after_revoking_a_permit_the_next_is_granted_only_after_a_relist():
+def test_after_a_permit_is_revoked_no_new_one_is_granted_until_all_objects_are_listed_again():
     step = Step(cp=OLD, w=OLD, permits=[W2])
     assert (step.after_poll(), step.unrevoked) == (RELIST, [])
 
@@ -162,7 +162,7 @@ OBSTACLES = {
 
 
 @pytest.mark.parametrize(("obstacle", "text"), **cases(OBSTACLES))
-def test_permit_is_withheld_after_a_missing_policy_a_stopped_run_a_lost_lease_or_a_failed_write(obstacle, text):
+def test_no_permit_is_granted_if_the_policy_is_missing_the_run_is_stopped_or_the_lease_is_lost(obstacle, text):
     step = Step(cp=OLD)
     obstacle(step)
     assert_withheld(step.after_poll(), text)
@@ -225,7 +225,7 @@ def test_no_permit_is_granted_at_the_poll_in_which_the_step_finishes():
     assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
 
 
-def test_operator_alert_is_written_to_its_lease_only_when_it_changes_and_is_retried_after_an_error():
+def test_lease_that_alerts_an_operator_is_written_only_when_the_alert_starts_or_ends():
     step = Step(memory=HELD_SINCE)
     step.errors["get attention"] = [Unreachable("down")]
     assert (step.after_poll(), step.attention) == (WAIT, None)
@@ -248,7 +248,7 @@ SUSPENSIONS = {
 
 
 @pytest.mark.parametrize(("state", "in_argo", "noted"), **cases(SUSPENSIONS))
-def test_workflow_suspend_flag_is_read_only_when_it_could_affect_a_permit(state, in_argo, noted):
+def test_step_checks_whether_its_workflow_is_suspended_only_when_that_could_affect_a_permit(state, in_argo, noted):
     step = Step(**state)
     step.put("Workflow", "run", spec={"suspend": in_argo})
     poll = step.poll()
@@ -268,7 +268,7 @@ def test_last_known_suspend_state_is_kept_when_the_workflow_cannot_be_read():
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
 
 
-def test_gatekeeper_does_not_read_the_runs_argo_workflow_while_the_admission_policy_is_missing():
+def test_run_does_not_fetch_its_argo_workflow_while_the_admission_policy_is_missing():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
@@ -276,7 +276,7 @@ def test_gatekeeper_does_not_read_the_runs_argo_workflow_while_the_admission_pol
     assert "get Workflow" not in step.requests
 
 
-def test_waiting_run_revokes_its_permits_and_records_when_it_began_to_need_an_operator():
+def test_waiting_run_revokes_its_permits_and_stores_the_time_since_which_it_has_been_blocked():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.edit_gate(current_sets={"w": "w-new"})
     step.keep_closed()
@@ -284,7 +284,7 @@ def test_waiting_run_revokes_its_permits_and_records_when_it_began_to_need_an_op
     assert step.events == [PermitChanged(NOON, False, "MachineSet", "w-old", 2)]
 
 
-def test_gatekeeper_in_the_wait_step_records_replacements_but_leaves_existing_permits_unchanged():
+def test_wait_step_records_machine_replacements_but_leaves_existing_permits_unchanged():
     step = Step(w=OLD, permits=[permit("cp-0")])
     step.keep_closed(w="old+deleting old old")
     assert (step.gate.permits, step.gate.run) == ((permit("cp-0"),), "argo/run")
@@ -301,7 +301,7 @@ def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
 
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
-def test_waiting_run_does_not_try_to_revoke_permits_without_the_lease_or_the_rollout_permit_object(has_lease):
+def test_waiting_run_revokes_nothing_if_it_does_not_hold_the_lease_or_the_rollout_permit_is_missing(has_lease):
     step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
@@ -318,7 +318,7 @@ def test_step_revokes_its_permits_and_clears_the_needs_attention_alert_when_it_f
     assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_suspending_a_run_saves_its_replacement_records_and_the_time_since_it_has_needed_an_operator():
+def test_suspending_a_run_saves_its_replacement_records_and_when_it_began_to_wait_for_an_operator():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")

@@ -61,7 +61,7 @@ ALWAYS = {
 
 @pytest.mark.parametrize("workers", [OLD, HOSTLESS])
 @pytest.mark.parametrize(("state", "expected"), **cases(ALWAYS))
-def test_blockers_such_as_a_pause_withhold_the_permit_even_for_a_machine_that_has_no_bare_metal_host(
+def test_blockers_such_as_a_paused_cluster_withhold_the_permit_whether_or_not_the_machine_has_a_host(
     state, expected, workers
 ):
     check("w", {"w": workers} | state, expected)
@@ -94,7 +94,7 @@ QUORUM = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(QUORUM))
-def test_control_plane_removal_is_held_unless_all_other_members_are_healthy(state, expected):
+def test_control_plane_machine_gets_no_permit_unless_all_other_control_plane_machines_are_healthy(state, expected):
     check("cp", state, expected)
 
 
@@ -138,7 +138,7 @@ ORDER = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
-def test_healthy_worker_gets_no_permit_while_the_control_plane_rolls_out_or_a_repair_must_go_first(state, expected):
+def test_healthy_worker_gets_no_permit_while_other_machines_must_be_replaced_first(state, expected):
     check("w", state, expected)
 
 
@@ -270,7 +270,7 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_broken_degraded_and_healthy_machines_are_each_blocked_only_by_the_rules_that_apply_to_them(
+def test_which_rules_withhold_a_permit_depends_on_whether_the_machine_is_broken_degraded_or_healthy(
     state, rule, held, kind
 ):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)

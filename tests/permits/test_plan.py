@@ -53,13 +53,13 @@ def test_each_outdated_pool_gets_either_an_allowed_removal_or_a_reason_to_withho
     assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
 
 
-def test_reason_for_waiting_is_reported_for_each_of_two_machines_that_a_pool_could_remove_next():
+def test_each_of_a_pools_two_pending_machine_removals_gets_its_own_reason_for_waiting():
     (turn,) = plan(make_poll(w="old+hostless hostless new", w_pool=TWO_OLD_SETS, **SUSPENDED))
     assert [(each.rule, each.before) for each in turn.waits] == [("suspended", "w-1"), ("suspended", "w-2")]
     assert turn.hold.text == turn.waits[0].text
 
 
-def test_too_short_maintenance_window_does_not_end_the_run_while_the_pool_also_waits_for_something_else():
+def test_run_keeps_waiting_despite_a_too_short_maintenance_window_while_the_workflow_is_suspended():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
@@ -74,13 +74,11 @@ WANTED = {
 
 
 @pytest.mark.parametrize(("state", "step", "permits"), **cases(WANTED))
-def test_workers_step_may_permit_control_plane_machines_but_control_plane_step_only_broken_workers(
-    state, step, permits
-):
+def test_control_plane_step_permits_removing_a_worker_only_if_that_worker_is_broken(state, step, permits):
     assert list(wanted(make_poll(**state), step)) == permits
 
 
-def test_up_to_date_machine_set_is_listed_only_for_machine_deployments_that_have_a_permit():
+def test_rollout_permit_names_the_up_to_date_machine_set_only_for_pools_that_currently_have_a_permit():
     assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
@@ -96,7 +94,7 @@ WORK = {
 
 
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
-def test_run_counts_pending_removals_and_repairs_as_work_only_in_the_pools_that_it_covers(state, work, repairs):
+def test_run_has_work_left_only_if_a_removal_or_repair_is_pending_in_a_pool_that_it_rolls_out(state, work, repairs):
     poll = make_poll(**state)
     assert (has_work(poll), has_repairs(poll)) == (work, repairs)
 
@@ -133,7 +131,7 @@ def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_canno
     assert (found and (found.rule, found.subject)) == expected
 
 
-def test_message_suggests_scope_all_if_a_new_machine_outside_the_runs_scope_itself_needs_replacing():
+def test_run_suggests_scope_all_if_a_pool_outside_its_scope_must_replace_a_new_machine_again():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 

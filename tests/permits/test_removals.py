@@ -22,20 +22,20 @@ LOSSES = {
 
 
 @pytest.mark.parametrize(("pool", "states", "state", "loss"), **cases(LOSSES))
-def test_machine_state_decides_whether_a_removal_loses_a_healthy_degraded_or_broken_machine_or_nothing(
+def test_each_removal_is_classified_by_the_state_of_its_machine_such_as_healthy_degraded_or_broken(
     pool, states, state, loss
 ):
     poll = make_poll(**{pool: states}, **state)
     assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
-def test_only_removing_a_healthy_machine_lowers_availability_and_removing_a_down_one_counts_as_a_repair():
+def test_only_the_removal_of_a_healthy_machine_counts_as_a_loss_of_availability():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
     assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
 
 
-def test_text_of_a_removal_names_the_machine_or_names_the_machine_set_if_there_is_no_machine():
+def test_removal_is_printed_as_its_machine_name_or_as_an_unfilled_replica_of_its_machine_set():
     assert str(Removal(permit("w-old", 2), (machine_of(make_poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
     assert str(Removal(permit("w-old", 2), (), Loss.NOTHING)) == "an unfilled replica of MachineSet w-old"
 
@@ -58,7 +58,7 @@ CONTROL_PLANE = {
 
 
 @pytest.mark.parametrize(("states", "expected"), CONTROL_PLANE.items())
-def test_the_control_plane_removes_one_outdated_or_surplus_machine(states, expected):
+def test_next_removal_from_a_control_plane_is_a_single_outdated_or_surplus_machine(states, expected):
     assert found("cp", cp=states) == ([(permit(expected[0]), *expected)] if expected else [])
 
 
@@ -94,7 +94,7 @@ def test_next_worker_removal_is_predicted_as_a_scale_down_of_the_old_machine_set
     assert found("w", w=states, w_pool=pool) == ([(permit("w-old", expected[0]), *expected[1:])] if expected else [])
 
 
-def test_available_machines_are_removed_from_oldest_machine_set_and_unavailable_ones_from_any():
+def test_healthy_worker_is_removed_only_from_the_oldest_machine_set():
     old, newer = machine_set("w-old", 3), machine_set("w-older-template", 1)
     healthy, unfilled = (permit("w-old", 2), "w-1", Loss.HEALTHY), (permit(newer.name, 0), "", Loss.NOTHING)
     assert found("w", w=OLD, w_pool={"sets": (old, newer)}) == [healthy, unfilled]
@@ -105,7 +105,7 @@ def test_available_machines_are_removed_from_oldest_machine_set_and_unavailable_
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_permit_records_the_lower_of_the_machine_sets_ready_replicas_and_its_count_of_ready_machines(
+def test_ready_count_in_a_permit_is_the_minimum_of_status_ready_replicas_and_the_machines_seen_ready(
     reported, expected
 ):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))

@@ -55,9 +55,7 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
-def test_run_revokes_another_runs_permits_only_if_it_holds_the_lease_or_the_other_run_is_dead(
-    holder, run, gate, writes
-):
+def test_run_does_not_revoke_the_permits_of_another_live_run_unless_it_holds_the_lease(holder, run, gate, writes):
     api = with_a_permit(run, **gate)
     api.start("other")
     api.put("Lease", NAME, spec={"holderIdentity": holder})
@@ -97,7 +95,7 @@ def test_failed_permit_revocation_is_retried_for_up_to_two_minutes(errors, waits
     assert (api.gate.permits[0].revoked_at is None) is bool(suffix)
 
 
-def test_revocation_fails_without_retry_when_the_lease_is_malformed():
+def test_revoking_permits_fails_without_retry_when_the_lease_is_malformed():
     api = with_a_permit("argo/dead")
     api.put("Lease", NAME, spec={})
     api.objects["Lease", NAME]["metadata"]["annotations"] = {OUTCOME: "{"}
@@ -106,7 +104,7 @@ def test_revocation_fails_without_retry_when_the_lease_is_malformed():
 
 
 @pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
-def test_exiting_step_stores_its_replacement_records_unless_another_writer_changed_the_stored_records(stored, names):
+def test_exiting_step_saves_its_unfinished_machine_replacements_unless_someone_else_edited_the_list(stored, names):
     api = with_a_permit()
     if stored == "never-written":
         api.edit_gate(records=Records())
@@ -119,7 +117,7 @@ def test_exiting_step_stores_its_replacement_records_unless_another_writer_chang
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_updating_the_lease_behind_the_needs_attention_alert_is_retried_only_after_a_transient_error(error, settled):
+def test_failed_update_of_the_needs_attention_alert_is_retried_only_if_the_error_is_transient(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

@@ -55,7 +55,7 @@ def test_worker_gets_no_removal_permit_if_cluster_api_could_not_create_its_repla
     assert_findings(no_successor(poll, pool, removals(poll, pool)[0]), expected)
 
 
-def test_check_that_a_replacement_can_be_created_does_not_apply_to_the_control_plane():
+def test_rule_that_cluster_api_must_be_able_to_create_a_replacement_applies_only_to_workers():
     poll = make_poll(cp=OLD)
     pool = pool_of(poll, "cp")
     assert list(no_successor(poll, pool, removals(poll, pool)[0])) == []

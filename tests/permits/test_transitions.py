@@ -17,7 +17,7 @@ def times(permits):
     return [(each.name, each.granted_at, each.revoked_at) for each in permits]
 
 
-def test_revoking_skips_the_permits_to_keep_and_leaves_earlier_revocation_times_unchanged():
+def test_revoking_permits_leaves_those_that_are_still_wanted_or_already_revoked_unchanged():
     after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
     assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
 

@@ -69,7 +69,7 @@ def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned
     assert ("client certificate" in said(replace(found, credential_ends=ends))) is warned
 
 
-def test_certificate_expiry_is_read_only_from_valid_certificate_file(tmp_path: Path) -> None:
+def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or_invalid(tmp_path: Path) -> None:
     """Check that a missing or invalid certificate file gives no expiry, since most users authenticate without a client
     certificate.
     """
@@ -127,7 +127,7 @@ def test_plan_for_workers_only_lists_no_control_plane_pool_but_notes_that_worker
     assert "until the whole control plane" in found.insights[0].what
 
 
-def test_unhealthy_cluster_is_reported_once_and_is_infeasible() -> None:
+def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> None:
     simulation = world("converged")
     faults.power_loss(simulation, f"{WORKERS}-1")
     simulation.advance(600)

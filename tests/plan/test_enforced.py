@@ -61,7 +61,7 @@ def test_plan_shows_a_workers_only_commit_as_pending_and_suggests_submitting_a_w
 
 
 @pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
-def test_enforce_mode_time_estimate_sums_the_pools_that_the_budget_forces_to_run_in_sequence(
+def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_after_another(
     gate: Gate | None, budget: str, turns: int
 ) -> None:
     world, turn = Person(cluster="homelab", workers={"a": 2, "b": 4}, enforce=True), timedelta(minutes=10)

@@ -69,7 +69,7 @@ def test_exempt_pool_may_change_in_the_same_commit_as_another_pool_in_watch_mode
     assert any(each.rule == "parallel-deployments" for each in found) == parallel
 
 
-def test_plan_reports_a_change_to_an_exempt_pool_as_feasible_and_not_held_by_the_gate(tmp_path: Path) -> None:
+def test_plan_reports_that_a_pool_exempt_from_the_gate_can_roll_out_without_permits(tmp_path: Path) -> None:
     text = with_template(GATED.replace(*SURGE), WORKERS)
     files = change(tmp_path, text, newer("workers", text=text))
     offline = of_files(files)
@@ -84,7 +84,7 @@ def test_plan_reports_a_change_to_an_exempt_pool_as_feasible_and_not_held_by_the
 
 
 @pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
-def test_nonzero_max_surge_is_an_error_if_no_other_pool_changes_and_a_warning_if_others_do(
+def test_plan_fails_for_nonzero_max_surge_but_only_warns_if_the_commit_also_changes_other_pools(
     tmp_path: Path, others: bool, level: str, code: int
 ) -> None:
     text = GATED.replace(*SURGE)

@@ -63,7 +63,7 @@ def test_plan_reports_that_protect_would_reject_a_pool_deletion_or_a_large_scale
 
 
 @pytest.mark.thorough
-def test_plan_does_not_warn_that_protect_rejects_a_pool_deletion_if_argo_cd_would_not_prune_the_pool(
+def test_plan_predicts_no_rejected_pool_deletion_if_argo_cd_would_not_prune_the_removed_pool(
     tmp_path: Path,
 ) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(), CLUSTER + gate(), ARGO))) == []
@@ -71,7 +71,7 @@ def test_plan_does_not_warn_that_protect_rejects_a_pool_deletion_if_argo_cd_woul
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("added", [True, False])
-def test_protect_rejects_a_commit_only_if_it_is_enabled_both_before_and_after_the_commit(
+def test_plan_predicts_no_blocked_deletion_if_the_same_commit_turns_pool_protection_on_or_off(
     tmp_path: Path, added: bool
 ) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(protect=added), CLUSTER + gate(protect=not added)))) == []

@@ -182,13 +182,15 @@ def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_u
 
 
 @pytest.mark.thorough
-def test_shrinking_unsupported_control_plane_to_one_is_reported_and_infeasible(tmp_path: Path) -> None:
+def test_plan_fails_if_a_commit_scales_a_control_plane_of_an_unsupported_kind_down_to_one_machine(
+    tmp_path: Path,
+) -> None:
     found = of_files(commit(tmp_path, control_plane(1, RKE2), RKE2))
     assert (deleted(found), found.exit, found.unread) == ({"homelab-cp": 2}, 3, ())
 
 
 @pytest.mark.thorough
-def test_api_version_migration_replaces_control_plane_only_if_template_changes(tmp_path: Path) -> None:
+def test_plan_predicts_no_rollout_if_a_commit_only_moves_the_control_plane_to_a_new_api_version(tmp_path: Path) -> None:
     def manifest(version: str, template: str) -> str:
         return topology.item(f"controlplane.cluster.x-k8s.io/{version}", "TalosControlPlane", "cp", template)
 
@@ -228,7 +230,7 @@ def test_live_control_plane_must_not_skip_minor_version(version: str, expected: 
     assert skips(of_cluster(look_ahead(reader(simulation), parameters()))) is expected
 
 
-def test_live_scale_down_is_reported_as_deletion() -> None:
+def test_plan_of_a_live_cluster_reports_the_machines_that_a_scale_down_deletes() -> None:
     simulation = world("converged")
     simulation.change(WORKERS, replicas=1)
     assert deleted(of_cluster(look_ahead(reader(simulation), parameters()))) == {"homelab-workers": 2}
@@ -241,7 +243,7 @@ def live(files: Files) -> Plan:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("replicas", "expected"), [(1, {"homelab-workers": 2}), (3, {})])
-def test_deletions_of_commit_are_counted_from_live_machines(
+def test_plan_counts_the_machines_that_a_commit_deletes_from_the_live_pool_size_not_the_size_in_git(
     replicas: int, expected: dict[str, int], tmp_path: Path
 ) -> None:
     assert deleted(live(commit(tmp_path, CLUSTER.replace("replicas: 4", f"replicas: {replicas}")))) == expected

@@ -70,7 +70,9 @@ def test_removing_defer_upgrade_annotation_is_reported_as_a_change_that_cannot_b
     assert of_files(compare(tmp_path, before, topology.TREE)).unread == ("Cluster default/lab",)
 
 
-def test_worker_commit_is_feasible_when_the_control_plane_has_a_single_machine(tmp_path: Path) -> None:
+def test_plan_reports_no_error_for_a_change_to_the_workers_if_the_control_plane_has_a_single_machine(
+    tmp_path: Path,
+) -> None:
     single = control_plane(1)
     assert errors(commit(tmp_path, newer("workers", text=single)["lab/all.yaml"], single)) == set()
 
@@ -204,7 +206,9 @@ def test_plan_reports_that_it_cannot_evaluate_a_changed_version_or_values_of_an_
         assert name.endswith("edge")
 
 
-def test_commit_that_fixes_a_broken_kustomize_build_is_reported_as_not_evaluated(tmp_path: Path) -> None:
+def test_plan_reports_that_it_cannot_evaluate_a_kustomization_that_failed_to_build_before_the_commit(
+    tmp_path: Path,
+) -> None:
     before = {
         "lab/all.yaml": CLUSTER,
         "by.yaml": flux("lab", "lab"),

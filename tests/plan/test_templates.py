@@ -61,7 +61,9 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     )
 
 
-def test_a_template_that_may_come_from_a_remote_base_is_not_checked(tmp_path: Path) -> None:
+def test_plan_reports_a_missing_template_as_not_checked_if_a_remote_kustomize_base_may_provide_it(
+    tmp_path: Path,
+) -> None:
     remote = {"metal/kustomization.yaml": "resources: [template.yaml, 'https://git.example.org/metal.git//base']\n"}
     assert of_files(compare(tmp_path, APART | remote, pointed("workers"))).clusters[0].not_checked
 
@@ -78,7 +80,7 @@ def test_plan_reports_an_error_if_a_commit_removes_a_template_that_is_still_in_u
     assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"missing-template"}
 
 
-def test_template_name_that_was_already_misspelt_is_an_error_only_if_the_commit_triggers_a_rollout(
+def test_plan_reports_an_existing_typo_in_a_template_name_only_if_the_commit_triggers_a_rollout(
     tmp_path: Path,
 ) -> None:
     before = INSIDE | pointed("workers")

@@ -112,7 +112,7 @@ def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Outco
     ]
 
 
-def test_pdb_precondition_lists_pods_once_and_reports_every_blocked_machine_even_if_it_is_not_ready(
+def test_precondition_reports_every_machine_whose_drain_a_pdb_would_block_even_if_it_is_not_ready(
     workload: Source,
 ) -> None:
     found = evaluated(workload, old("cp-1"), old("w-1"), old("w-2"), old("w-3", ready=Ready.FALSE))

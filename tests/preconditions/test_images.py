@@ -99,7 +99,7 @@ def test_image_url_passes_on_200_fails_on_404_or_410_and_is_otherwise_unknown_or
     assert (server.seen[0].method, server.seen[0].path) == ("HEAD", f"/os?key={SECRET}")
 
 
-def test_a_redirect_loop_ends(server: Faulty) -> None:
+def test_image_precondition_gives_up_on_an_http_redirect_loop_and_reports_an_unknown_result(server: Faulty) -> None:
     server.script = [reply(302, Location="/os")]
     assert (statuses(metal3(f"{server.url}/os")), len(server.seen)) == ([UNKNOWN], REDIRECTS + 1)
 
@@ -140,7 +140,9 @@ def test_an_oci_url_needs_a_trusted_certificate(tmp_path: Path, monkeypatch: pyt
         ([reply(200, {"token": f"{SECRET}\nX: y"})], [UNKNOWN]),
     ],
 )
-def test_a_registry_is_asked_with_an_anonymous_token(server: Faulty, script: list[Reply], expected: list) -> None:
+def test_image_check_fetches_an_anonymous_token_if_the_registry_demands_authentication(
+    server: Faulty, script: list[Reply], expected: list
+) -> None:
     server.script = [challenge(f"{server.url}/token"), *script]
     assert statuses(talos(server.url)) == expected
     assert server.seen[1].path == "/token?service=r&scope=repository%3Atalos%2Finstaller%3Apull"
@@ -183,7 +185,7 @@ def test_image_is_not_looked_up_if_its_precondition_is_waived(server: Faulty) ->
     assert (statuses(metal3(f"{server.url}/os"), waive="missing-image/*/os"), server.seen) == ([SKIPPED], [])
 
 
-def test_images_precondition_is_skipped_or_unknown_if_no_image_can_be_determined_for_the_pool() -> None:
+def test_image_existence_check_neither_passes_nor_fails_if_the_pools_image_cannot_be_determined() -> None:
     assert statuses(workers("DevMachineTemplate", {})) == [SKIPPED]
     assert statuses(workers("DevMachineTemplate", {}, {})) == [SKIPPED]
     assert statuses(workers("Metal3MachineTemplate", {"customDeploy": {"method": "x"}})) == [SKIPPED]
@@ -226,7 +228,7 @@ def test_installer_image_is_also_read_from_the_patches_of_a_sidero_server_class(
     assert statuses(objects) == [FAILED]
 
 
-def test_only_images_pushed_to_a_real_registry_pass_the_precondition(
+def test_image_precondition_passes_only_for_images_that_exist_in_a_real_container_registry(
     tmp_path: Path, must_have: Callable[[str], Any]
 ) -> None:
     if not registry.is_there():

@@ -101,7 +101,7 @@ def test_an_unreadable_patch_is_an_error_that_does_not_quote_it(patch: str) -> N
         (f"[fd00::1]:5000/a:v1@{DIGEST}", f"https://[fd00::1]:5000/v2/a/manifests/{DIGEST}"),
     ],
 )
-def test_image_reference_yields_its_manifest_url_and_a_name_that_waivers_can_match(reference: str, url: str) -> None:
+def test_image_reference_is_converted_to_the_registry_url_of_its_manifest(reference: str, url: str) -> None:
     image = in_registry(reference, {}, ())
     assert image.sources == (url,)
     assert is_waived([valid_waiver(f"missing-image/{image.name}")], "missing-image", image.name)

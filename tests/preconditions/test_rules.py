@@ -113,7 +113,7 @@ def test_control_plane_moves_by_at_most_one_minor_version(versions, expected):
 
 
 @pytest.mark.parametrize("target", ["v2.0.0", "v2.35.0", "v2.36.0", "v0.35.0"])
-def test_another_major_version_is_refused(target):
+def test_change_to_another_kubernetes_major_version_gets_no_permit(target):
     poll = versioned(f"35 > {target}", "-")
     assert (permitted(poll), reasons(poll)) == ([], ["downgrade" if target < "v1" else "minor-skip"])
 
@@ -122,7 +122,9 @@ def test_another_major_version_is_refused(target):
     ("versions", "rule", "words"),
     [("35.1 > 37.2", "minor-skip", ["v1.35", "v1.37.2", "v1.36"]), ("35.1 > 34.2", "downgrade", ["v1.35", "v1.34.2"])],
 )
-def test_version_failure_ends_the_run_and_names_the_pool_the_versions_and_the_waiver(versions, rule, words):
+def test_downgrade_or_skipped_minor_version_fails_the_run_with_a_message_on_how_to_waive_the_check(
+    versions, rule, words
+):
     poll = versioned(versions, "34")
     result = preflight(poll, LeaseState(), None, None)
     assert (result.exit, dead_end(poll).rule) == (3, rule)
@@ -138,13 +140,15 @@ UNDO = {
 
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
-def test_reverting_a_control_plane_upgrade_is_refused_as_a_downgrade_once_the_last_machine_has_a_node(states, expected):
+def test_reverting_a_control_plane_upgrade_counts_as_a_downgrade_once_all_new_machines_have_joined(states, expected):
     poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
     assert reasons(poll) == expected
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
-def test_reverting_an_upgrade_is_refused_only_once_every_upgraded_control_plane_machine_has_a_node(joined, expected):
+def test_reverting_an_upgrade_is_refused_as_a_downgrade_unless_a_control_plane_machine_has_no_node_yet(
+    joined, expected
+):
     poll = versioned("36 36 36 > 35")
     *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     machines = (*others, last if joined else replace(last, node=""))
@@ -186,7 +190,7 @@ def test_workers_stay_within_three_minor_versions_behind_the_control_plane(cp, w
     assert (dead_end(poll) is not None) == bool(expected)
 
 
-def test_kubelet_skew_names_the_workers_and_both_versions():
+def test_kubelet_version_skew_message_names_the_worker_pool_and_both_kubernetes_versions():
     (only,) = reasons_not_to_start(versioned("35 > 36", "35", "32.4"))
     assert [each for each in (POOLS["x"], "v1.32", "v1.36", "waive") if each not in str(only)] == [], str(only)
 
@@ -209,7 +213,7 @@ def test_old_version_of_an_empty_pool_does_not_count_as_kubelet_skew():
     assert (reasons(poll), permitted(poll)) == ([], ["cp-1"])
 
 
-def test_worker_target_version_newer_than_control_plane_target_blocks_control_plane_too():
+def test_control_plane_gets_no_permit_if_the_workers_would_end_up_on_a_newer_kubernetes_version():
     poll = versioned("35.0 > 35.1", "35 > 36")
     assert (permitted(poll), dead_end(poll).rule) == ([], "version-skew")
 
@@ -220,7 +224,9 @@ def test_preflight_lists_all_failures_that_need_a_commit():
 
 
 @pytest.mark.parametrize(("versions", "exit_code"), [("35 > 36", 0), ("35 > 37", 3), ("35 > 34", 3)])
-def test_watch_mode_verifies_versions_and_prints_the_pause_commands(versions, exit_code):
+def test_watch_mode_preflight_refuses_a_skipped_minor_version_or_downgrade_and_prints_pause_commands(
+    versions, exit_code
+):
     poll = versioned(versions, "34", enforce=False)
     result = preflight(replace(poll, snapshot=replace(poll.snapshot, gate=None)), LeaseState(), None, None)
     assert (result.exit, bool(result.commands)) == (exit_code, bool(exit_code))
@@ -301,7 +307,7 @@ def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_prog
     assert (permitted(poll), dead_end(poll)) == ([], None)
 
 
-def test_wait_is_attributed_to_the_missing_template_and_not_to_the_missing_new_machine_set():
+def test_run_reports_a_missing_template_as_its_reason_to_wait_rather_than_the_missing_machine_set():
     poll = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
     (turn,) = plan(poll)
     assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
@@ -370,7 +376,7 @@ def test_waiver_applies_only_to_the_precondition_rule_and_the_object_that_it_nam
     assert reasons(poll) == (["host-power"] if status is Status.FAILED and not covered else [])
 
 
-def test_waiver_for_one_object_does_not_cover_other_failures_of_the_same_rule():
+def test_waiving_a_failed_precondition_for_one_object_does_not_waive_it_for_other_objects():
     poll = probed(failed("w", name="a"), failed("w", name="b"), w=OLD, waive="missing-template/a")
     (only,) = reasons_not_to_start(poll)
     assert (permitted(poll), "the cause of b" in only.text) == ([], True)
@@ -405,7 +411,7 @@ def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(
     assert ("not checked" in hold.text, "the cause of thing" in hold.text) == (True, True)
 
 
-def test_failed_precondition_is_not_listed_among_those_that_could_not_be_checked():
+def test_precondition_that_failed_is_not_also_reported_as_unchecked():
     poll = probed(failed("w"), w=OLD)
     assert ("not checked" in hold_of(poll, "w").text, list(not_checked(poll))) == (False, [])
 

@@ -51,7 +51,7 @@ def test_downgrade_or_skipped_minor_version_removes_no_machine_until_the_version
     assert lab.removed == CP + W
 
 
-def test_waived_version_jump_rolls_out():
+def test_upgrade_that_skips_a_minor_version_succeeds_if_the_user_waives_that_precondition():
     lab = Probing()
     upgrade(lab, "v1.37.0")
     lab.run(waive="minor-skip").succeeded()
@@ -120,7 +120,7 @@ def test_waiving_a_missing_template_lets_the_rollout_start():
     misspelt().run(waive="missing-template/typo").succeeded()
 
 
-def test_disabled_references_precondition_reads_no_template_and_is_logged_as_not_checked():
+def test_run_logs_template_references_as_not_checked_if_that_precondition_is_disabled():
     lab = misspelt()
     run = lab.run(preconditions=None)
     assert (run.exit, lab.reads, "not checked: references" in run.log) == (0, {}, True)
@@ -308,7 +308,7 @@ def test_watch_mode_does_not_check_that_referenced_templates_exist():
     assert (lab.run(enforce="false").exit, lab.reads) == (0, {})
 
 
-def test_watch_mode_reports_no_version_skew_if_workers_get_the_new_version_one_sync_wave_earlier():
+def test_watch_mode_reports_no_version_skew_if_workers_get_a_version_seconds_before_the_control_plane():
     lab = Probing("w", enforce=False)
     lab.at(8, lambda: lab.change("w", version="v1.36.0"))
     lab.at(14, lambda: lab.change("cp", version="v1.36.0"))

@@ -37,7 +37,7 @@ def held(minutes: float | None, *waits: Wait) -> Poll:
         ([SOAK], False, None, None),
     ],
 )
-def test_alert_timer_starts_only_for_waits_that_may_need_an_operator(
+def test_timer_for_paging_an_operator_starts_for_an_approval_or_failing_check_but_not_for_a_soak(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
@@ -78,13 +78,13 @@ def test_estimated_time_at_which_health_checks_become_stable_is_not_revised_at_l
         (Wait("window", "", until=after(6)), NOON, None),
     ],
 )
-def test_countdown_to_alerting_an_operator_starts_if_a_health_check_takes_longer_than_expected_to_settle(
+def test_timer_for_alerting_an_operator_starts_when_a_health_checks_stable_period_restarts(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
     assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
 
 
-def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_overdue() -> None:
+def test_soak_timer_counts_as_having_been_reset_only_if_the_machine_replacement_is_overdue() -> None:
     assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
 
 
@@ -99,7 +99,7 @@ def test_approval_resets_the_timer_that_alerts_operators_to_a_long_blocked_rollo
     assert held_since(poll, [STABILIZING], moving=False) == since
 
 
-def test_machine_that_needs_a_manual_delete_starts_the_countdown_to_alerting_an_operator() -> None:
+def test_machine_that_needs_a_manual_delete_starts_the_timer_for_alerting_an_operator() -> None:
     never_joined = starting("cp-1", ago(900), outdated=old("cp-1").outdated, available=Ready.FALSE)
     assert held_since(make_poll(never_joined, CP_2, CP_3), [], moving=True) == NOON
 
@@ -119,7 +119,7 @@ def test_time_that_a_run_has_been_blocked_is_never_negative(minutes: int | None,
         (55, [FAILING, URGENT], [URGENT]),
     ],
 )
-def test_operator_is_alerted_only_for_urgent_waits_or_after_55_minutes(
+def test_blocked_run_alerts_the_operator_after_55_minutes_or_at_once_if_the_cause_is_urgent(
     minutes: int | None, waits: list[Wait], expected: list[Wait]
 ) -> None:
     assert overdue(held(minutes, *waits)) == expected

@@ -46,7 +46,7 @@ NOT_SEEN = "this run did not see the check pass until w-1 failed"
     ("pools", "names"),
     [([CP_KEY], "all etcd typo"), ([WORKERS_KEY], "all disks typo"), ([CP_KEY, WORKERS_KEY], "all etcd disks typo")],
 )
-def test_pool_is_subject_to_its_own_checks_global_checks_and_checks_whose_pool_name_is_misspelled(
+def test_health_check_applies_to_its_named_pool_or_to_all_pools_if_that_name_is_absent_or_unknown(
     pools: list[str], names: str
 ) -> None:
     keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
@@ -79,7 +79,7 @@ def stabilizing(left: float) -> Wait:
         (passing(20), ago(900), stabilizing(40), False),
     ],
 )
-def test_check_must_pass_throughout_stable_for_period(
+def test_health_check_delays_the_rollout_until_it_has_passed_continuously_for_the_required_time(
     reading: Reading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
 ) -> None:
     found = check_wait(make_poll(checks={CEPH: reading}), CEPH, disturbed, "w-1")
@@ -103,7 +103,7 @@ def test_waiting_for_a_soak_is_never_treated_as_a_failing_health_check() -> None
         ((), {}, [NOT_SEEN]),
     ],
 )
-def test_check_may_be_skipped_for_a_broken_machine_only_if_it_was_passing_when_the_machine_failed(
+def test_broken_machine_may_be_replaced_despite_a_failing_check_only_if_the_check_passed_until_it_broke(
     passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900, **node)
@@ -120,7 +120,7 @@ def test_check_may_be_skipped_for_a_broken_machine_only_if_it_was_passing_when_t
         (True, [W_2, W_3, hostless("w-4")], []),
     ],
 )
-def test_broken_machine_may_bypass_a_check_only_with_skip_for_repair_and_all_other_machines_available(
+def test_skip_for_repair_lets_a_broken_machine_bypass_a_check_only_if_all_other_machines_are_available(
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -128,7 +128,7 @@ def test_broken_machine_may_bypass_a_check_only_with_skip_for_repair_and_all_oth
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
-def test_last_passing_period_of_each_skip_for_repair_check_is_stored_using_the_api_servers_clock() -> None:
+def test_run_remembers_when_a_health_check_last_passed_only_if_the_check_sets_skip_for_repair() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})

@@ -74,7 +74,7 @@ def test_surplus_worker_does_not_count_against_the_budget_while_it_starts_or_has
     [([*ROLLING, old("cp-1")], True), ([], True), (ROLLING, False), ([failed("w-1", 60), W_2, W_3], False)],
     ids=["later", "idle", "next", "unavailable"],
 )
-def test_pool_with_nonzero_max_surge_is_skipped_while_it_is_idle_or_another_pool_can_roll_out(
+def test_run_skips_a_pool_with_nonzero_max_surge_until_it_is_the_only_pool_left_to_roll_out(
     machines: list[Machine], parked: bool
 ) -> None:
     surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
@@ -82,7 +82,7 @@ def test_pool_with_nonzero_max_surge_is_skipped_while_it_is_idle_or_another_pool
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
-def test_run_state_keeps_the_highest_machine_count_seen_in_a_control_plane_of_an_unsupported_kind(
+def test_run_remembers_the_most_machines_it_has_seen_in_a_control_plane_of_an_unsupported_kind(
     unsupported: str, before: int, size: int
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)

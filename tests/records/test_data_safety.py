@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_machine_that_is_broken_or_holds_no_data_may_skip_the_pool_order_and_the_window_and_approval(
+def test_machine_that_is_broken_or_holds_no_data_need_not_wait_for_other_pools_a_window_or_approval(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -98,7 +98,7 @@ def test_machines_with_a_node_or_a_host_may_hold_data() -> None:
 
 
 @pytest.mark.parametrize(("going", "budget", "until"), [("w-2", 1, [after(500)]), ("w-1", 2, [])])
-def test_soaking_machine_delays_the_next_removal_only_if_the_budget_allows_no_further_replacement(
+def test_soak_time_delays_the_next_removal_only_if_no_unavailability_budget_is_left(
     going: str, budget: int, until: list[Any]
 ) -> None:
     poll = soaking(max_concurrent_unavailable=budget)
@@ -158,7 +158,7 @@ def test_health_check_must_pass_for_its_full_period_again_after_a_machine_leaves
     [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
     ids=["scale-up", "older than the run", "successor", "established"],
 )
-def test_check_must_pass_again_after_any_machine_becomes_ready_except_one_added_by_scaling_another_pool(
+def test_health_check_must_pass_anew_after_a_machine_becomes_ready_unless_another_pool_was_scaled_up(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
@@ -192,7 +192,7 @@ def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_
         (Loss.DEGRADED, {}, ["check ceph does not pass"]),
     ],
 )
-def test_repair_of_a_broken_machine_may_skip_a_failing_check_only_if_no_other_machine_is_missing(
+def test_broken_machine_is_replaced_despite_a_failing_check_only_if_no_other_machine_is_missing(
     loss: Loss, facts: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -200,7 +200,7 @@ def test_repair_of_a_broken_machine_may_skip_a_failing_check_only_if_no_other_ma
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
-def test_run_suggests_an_override_or_revert_if_a_missing_worker_and_a_failing_check_deadlock_it() -> None:
+def test_run_suggests_opening_the_gate_or_reverting_if_a_missing_worker_and_a_failing_check_deadlock() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
@@ -212,7 +212,7 @@ def test_run_suggests_an_override_or_revert_if_a_missing_worker_and_a_failing_ch
 @pytest.mark.parametrize(
     ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
 )
-def test_failing_check_is_a_deadlock_only_if_it_blocks_a_control_plane_upgrade_and_a_worker_is_missing(
+def test_failing_check_is_reported_as_a_deadlock_only_if_a_missing_worker_waits_for_the_control_plane(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
@@ -239,7 +239,7 @@ def test_failing_check_is_a_deadlock_only_if_it_blocks_a_control_plane_upgrade_a
         ),
     ],
 )
-def test_missing_or_failed_workers_count_as_irreplaceable_only_during_a_control_plane_upgrade(
+def test_missing_or_failed_workers_have_to_wait_for_the_control_plane_only_while_it_is_upgrading(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)

@@ -22,7 +22,7 @@ def applied(seen: Snapshot, **settings: object) -> Snapshot:
     return result
 
 
-def test_exempt_control_plane_is_still_monitored_and_need_not_be_covered_by_the_admission_policy() -> None:
+def test_exempt_control_plane_is_still_monitored_and_gives_no_error_if_the_admission_policy_omits_it() -> None:
     seen = snapshot(pools=(pool(CP, ungated="too old"), WORKER_POOL))
     assert applied(seen, exempt=CP_KEY) == snapshot(pools=(pool(CP, exempt=True), WORKER_POOL))
 
@@ -39,7 +39,7 @@ def test_exempt_machine_deployment_and_its_machines_are_dropped_from_the_snapsho
     ("one", "enforce"),
     [(pool(WORKERS, strategy=SURGING), False), (pool(CP, strategy=SURGING), True), (WORKER_POOL, True)],
 )
-def test_pool_with_max_surge_is_not_marked_unsupported_in_watch_mode_or_if_it_is_the_control_plane(
+def test_max_surge_is_flagged_as_an_unsupported_strategy_only_for_worker_pools_in_enforce_mode(
     one: Pool, enforce: bool
 ) -> None:
     assert applied(snapshot(pools=(one,)), enforce=enforce).pools == (one,)

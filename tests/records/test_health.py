@@ -67,7 +67,7 @@ def test_machine_is_classified_as_stable_down_broken_or_degraded(
         (machine("w-1", has_host=False), False),
     ],
 )
-def test_machine_counts_as_never_having_had_a_node_only_if_it_is_a_worker_with_no_node_and_no_host(
+def test_only_a_worker_without_a_node_and_without_a_host_is_known_never_to_have_had_a_node(
     one: Machine, expected: bool
 ) -> None:
     assert health.never_had_a_node(one) is expected
@@ -84,7 +84,7 @@ def test_machine_counts_as_never_having_had_a_node_only_if_it_is_a_worker_with_n
         (ready("w-1", 200, update_changed_at=ago(300)), 120, ago(80)),
     ],
 )
-def test_machine_is_available_only_after_min_ready_seconds_and_settling_from_in_place_update(
+def test_machine_becomes_available_only_after_min_ready_seconds_and_the_delay_after_an_in_place_update(
     one: Machine, min_ready: int | None, since: datetime
 ) -> None:
     workers = None if min_ready is None else pool(WORKERS, min_ready=timedelta(seconds=min_ready))

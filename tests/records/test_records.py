@@ -90,14 +90,14 @@ def test_replacement_finishes_only_after_its_soak_time_and_health_checks(
     assert [each.waiting_for for each in open_replacements(soaking(available, **facts))] == waiting_for
 
 
-def test_unfinished_replacements_are_stored_oldest_first_along_with_each_pools_machine_list() -> None:
+def test_unfinished_machine_replacements_are_recorded_oldest_first() -> None:
     stored = [vacant("w-7"), vacant("w-8"), vacant("w-9", opened_at=ago(9999))]
     poll = make_poll(records=stored, checks={CEPH: FAILING})
     assert [each.name for each in records(poll).replacements] == ["w-9", "w-7", "w-8"]
     assert replace(records(poll), replacements=()) == replace(tracked(poll), replacements=())
 
 
-def test_replacement_waits_for_soak_and_checks_only_once_the_new_machine_is_available() -> None:
+def test_soak_time_and_health_checks_of_a_replacement_do_not_begin_until_the_new_machine_is_available() -> None:
     poll, record = soaking(checks={CEPH: FAILING}), succeeded("w-0", "w-1", available_at=ago(100))
     seen = "w-1 became available at 11:58:20 UTC"
     assert list(closing_waits_of(poll, record)) == [
@@ -118,7 +118,7 @@ def test_replacement_waits_for_soak_and_checks_only_once_the_new_machine_is_avai
         ({"pools": (CP_POOL, pool(WORKERS, min_ready=timedelta(seconds=30)))}, 3630),
     ],
 )
-def test_replacement_is_overdue_after_the_progress_timeout_plus_its_soak_check_or_min_ready_time(
+def test_replacement_is_overdue_after_the_progress_timeout_plus_configured_delays_such_as_soak_time(
     facts: dict[str, Any], limit: int
 ) -> None:
     polls = (make_poll(W_2, machine("w-1", created_at=ago(age)), **facts) for age in (limit, limit + 1))
@@ -126,7 +126,7 @@ def test_replacement_is_overdue_after_the_progress_timeout_plus_its_soak_check_o
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
-def test_replacement_is_never_overdue_if_its_new_machine_is_missing_or_never_ready_or_its_pool_is_gone(
+def test_replacement_is_not_overdue_unless_its_pool_exists_and_its_new_machine_has_been_ready(
     changes: dict[str, Any],
 ) -> None:
     assert not has_overrun(make_poll(), replace(succeeded("w-0", "w-1"), **changes))
@@ -152,7 +152,7 @@ def test_soak_time_or_health_check_configured_for_one_pool_applies_only_to_that_
         ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
     ],
 )
-def test_unfinished_replacement_blocks_other_machine_removals_except_in_the_listed_cases(
+def test_unfinished_replacement_blocks_removing_other_machines_but_not_the_machine_that_it_replaces(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
     poll = make_poll(*machines, records=[stored], **facts)
@@ -164,7 +164,7 @@ def test_unfinished_replacement_blocks_other_machine_removals_except_in_the_list
 @pytest.mark.parametrize(
     ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
 )
-def test_worker_replacement_waits_for_control_plane_upgrade_if_new_machine_is_outdated_and_never_ready(
+def test_outdated_new_worker_that_was_never_ready_waits_for_the_control_plane_upgrade(
     outdated: str, was_ready: bool, awaits: bool
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]
@@ -191,7 +191,7 @@ def test_replacement_stays_unfinished_while_its_after_machine_hooks_are_pending(
     assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
 
 
-def test_replacement_waits_for_its_hooks_even_if_the_new_machine_is_missing_from_the_snapshot() -> None:
+def test_replacement_with_pending_hooks_stays_unfinished_even_if_its_new_machine_has_disappeared() -> None:
     record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
     assert [each.rule for each in closing_waits_of(make_poll(**hooks()), record)] == ["hook"]
 

@@ -70,7 +70,7 @@ def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: t
         (BROKEN, [], {**FAILS, "pools": (CP_POOL, pool(WORKERS, name="other"))}, []),
     ],
 )
-def test_remediation_delete_waits_for_health_checks_and_for_anything_that_blocks_a_replacement(
+def test_stuck_machine_is_not_deleted_if_a_health_check_blocks_it_or_no_new_machine_could_be_created(
     stuck: Machine, others: list[Machine], facts: dict[str, Any], expected: list[str]
 ) -> None:
     poll = make_poll(stuck, *others, **facts)

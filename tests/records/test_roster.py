@@ -43,7 +43,7 @@ UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
-def test_entry_in_a_pools_stored_machine_list_gets_a_suffix_if_the_machine_is_deleting_or_updating(
+def test_stored_machine_name_gets_a_suffix_such_as_departing_if_the_machine_is_deleting_or_updating(
     one: Machine, entry: str
 ) -> None:
     assert (entry_of(one), name_in(entry)) == (entry, one.name)
@@ -60,7 +60,7 @@ def test_entry_in_a_pools_stored_machine_list_gets_a_suffix_if_the_machine_is_de
         ("a@updating", "a@20260101T120000", ["a"]),
     ],
 )
-def test_each_removed_or_updated_machine_is_detected_once_by_comparing_with_the_previous_machine_list(
+def test_comparing_the_machine_lists_of_two_polls_finds_only_newly_removed_or_updated_machines(
     before: str, now: str, names: list[str]
 ) -> None:
     assert departures(frozenset(before.split()), frozenset(now.split())) == names
@@ -71,7 +71,7 @@ def test_machine_without_a_host_is_not_recorded_as_a_member_of_its_pool() -> Non
     assert (group.roster, group.staying) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
 
 
-def test_run_keeps_tracking_the_replacements_of_a_deleted_pool_unless_it_is_exempt_from_the_gate() -> None:
+def test_deleted_pool_is_still_tracked_if_the_rollout_permit_lists_it_and_it_is_not_exempt() -> None:
     workers = replace(WORKER_POOL, deleting=True)
     stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
     assert list(groups(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
@@ -83,7 +83,7 @@ def test_run_keeps_tracking_the_replacements_of_a_deleted_pool_unless_it_is_exem
 
 
 @pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
-def test_unsupported_control_plane_gets_its_size_from_the_cluster_status_or_else_from_earlier_polls(
+def test_size_of_an_unsupported_control_plane_comes_from_the_cluster_status_or_else_from_earlier_polls(
     reported: int | None, replicas: int
 ) -> None:
     poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
@@ -100,7 +100,7 @@ def test_unsupported_control_plane_gets_its_size_from_the_cluster_status_or_else
         (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
     ],
 )
-def test_new_machine_must_be_stable_to_count_as_available_but_ready_suffices_in_an_unsupported_pool(
+def test_new_machine_counts_as_available_after_5s_of_being_ready_or_at_once_in_an_unsupported_pool(
     successor: Machine, expected: bool
 ) -> None:
     assert is_back(successor, make_poll()) is expected
@@ -166,14 +166,14 @@ def created(name: str, seconds: float) -> Machine:
         pytest.param([created("w-1", 10), created("cp-1", 60)], {"permits": [permit("w-0")]}, [], id="restored"),
     ],
 )
-def test_unfinished_replacements_are_inferred_from_live_objects_if_earlier_machines_were_not_recorded(
+def test_unfinished_replacements_are_inferred_from_the_current_machines_if_no_machine_list_was_saved(
     machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert inferred_in(make_poll(*machines, **facts)) == expected
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_recent_control_plane_machine_is_inferred_to_be_a_replacement_if_an_older_worker_is_outdated(
+def test_new_control_plane_machine_is_assumed_to_be_part_of_a_rollout_if_an_older_worker_is_outdated(
     pools: Any,
 ) -> None:
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
@@ -181,7 +181,7 @@ def test_recent_control_plane_machine_is_inferred_to_be_a_replacement_if_an_olde
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_new_machine_is_inferred_to_be_a_replacement_only_if_an_outdated_pool_rolls_out_after_its_own(
+def test_new_worker_is_assumed_to_be_part_of_a_rollout_if_a_pool_later_in_the_order_is_outdated(
     order: str, expected: list[Replacement]
 ) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))

@@ -61,7 +61,7 @@ def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None
     assert parse_records({}) == Records()
 
 
-def test_stored_replacement_record_with_an_unrecognized_cause_falls_back_to_the_cause_inferred() -> None:
+def test_unknown_cause_in_a_stored_replacement_record_is_parsed_as_the_default_cause() -> None:
     assert parse_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
 
 

@@ -98,7 +98,7 @@ def test_removing_or_updating_a_machine_creates_a_replacement_record_or_updates_
     assert only(make_poll(*machines, roster=BEFORE, **stored)) == expected
 
 
-def test_machine_counts_as_a_new_replacement_if_it_was_updating_in_place_and_now_shows_no_update() -> None:
+def test_machine_whose_in_place_update_status_disappears_is_tracked_as_an_ordinary_replacement() -> None:
     record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
     assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
 
@@ -116,7 +116,7 @@ def test_machine_counts_as_a_new_replacement_if_it_was_updating_in_place_and_now
     ],
     ids=["granted", "stored", "ended unused", "for a successor"],
 )
-def test_unused_permit_has_exactly_one_replacement_record_until_the_permit_ends(
+def test_unused_permit_gets_one_replacement_record_which_is_dropped_if_the_permit_is_revoked(
     stored: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert list(tracked(make_poll(**stored)).replacements) == expected
@@ -143,7 +143,7 @@ def test_replacement_is_inferred_from_a_missing_machine_only_if_none_is_already_
 
 
 @pytest.mark.parametrize(("uid", "was_ready"), [("uid-homelab", False), ("", False), ("before-the-restore", True)])
-def test_restore_from_backup_keeps_replacement_records_and_assumes_new_machine_was_ready(
+def test_after_a_restore_from_backup_a_new_machine_is_assumed_to_have_been_ready_before(
     uid: str, was_ready: bool
 ) -> None:
     poll = make_poll(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
@@ -186,7 +186,7 @@ def test_creation_time_and_host_assignment_decide_which_new_machine_replaces_a_r
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
-def test_new_machine_that_may_fill_another_vacancy_is_not_paired_with_an_old_machine_still_deleting(
+def test_new_machine_is_not_taken_as_the_replacement_of_a_deleting_one_if_another_replica_is_missing(
     leaving: list[Machine], successor: str
 ) -> None:
     poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
@@ -212,7 +212,7 @@ def test_when_a_pool_shrinks_mid_rollout_the_earliest_removed_machines_count_as_
     ("stored", "leaving", "since"),
     [(DRAINING, [deleting("w-0")], None), (DRAINING, [], NOON), (vacant(), [], ago(7000))],
 )
-def test_soak_and_check_timers_after_a_scale_down_start_when_the_removed_machine_is_gone(
+def test_after_a_scale_down_the_soak_time_starts_only_when_the_removed_machine_is_gone(
     stored: Replacement, leaving: list[Machine], since: Any
 ) -> None:
     poll = make_poll(*leaving, W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[stored])
@@ -270,7 +270,7 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
-def test_new_machine_is_assumed_to_have_been_ready_unless_the_polls_rule_that_out(
+def test_new_machine_counts_as_never_ready_only_if_there_is_proof_that_it_was_not_ready_between_polls(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
@@ -279,13 +279,15 @@ def test_new_machine_is_assumed_to_have_been_ready_unless_the_polls_rule_that_ou
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_new_machine_is_no_longer_assumed_to_have_never_been_ready_after_a_poll_fails() -> None:
+def test_after_a_failed_poll_a_new_machine_is_assumed_to_have_possibly_been_ready_meanwhile() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_only_a_replacement_machine_that_has_never_been_ready_is_tracked_as_never_ready(stored: Replacement) -> None:
+def test_starting_machine_is_not_listed_as_never_ready_if_it_was_ready_once_or_replaces_no_machine(
+    stored: Replacement,
+) -> None:
     assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
@@ -298,7 +300,7 @@ def test_replacement_record_is_unchanged_while_the_new_machines_node_is_unreacha
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_poll_does_not_confirm_that_a_new_machine_is_still_not_ready_while_its_node_is_unreachable(
+def test_time_at_which_a_new_machine_was_last_seen_not_ready_is_frozen_while_its_node_status_is_unknown(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))

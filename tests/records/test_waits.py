@@ -56,7 +56,7 @@ def test_a_suspended_workflow_waits_for_argo_resume() -> None:
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
-def test_replacement_lists_its_soak_first_then_failing_checks_then_checks_that_are_not_yet_stable(
+def test_reasons_to_wait_are_ordered_as_soak_time_then_failing_checks_then_checks_not_yet_stable(
     key: str, subject: str
 ) -> None:
     poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})
@@ -83,7 +83,7 @@ def test_read_only_cli_shows_the_waits_that_the_run_stored_instead_of_recomputin
         (Loss.NOTHING, True, []),
     ],
 )
-def test_removal_waits_for_after_machine_hooks_then_soak_then_checks_then_before_rollout_hooks(
+def test_hooks_soak_time_and_health_checks_that_delay_a_removal_are_listed_in_a_fixed_order(
     loss: Loss, pending: bool, phases: list[str]
 ) -> None:
     stored = [replace(RECORD, pending=(Departure("w-0"),))] if pending else []

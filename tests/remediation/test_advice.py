@@ -103,7 +103,7 @@ def test_time_that_a_machine_has_been_unreachable_is_reset_if_it_was_not_queried
     assert (found.silent_since, found.asked_at) == ({STUCK.uid: after(since)}, NOON)
 
 
-def test_unreachable_timer_survives_pod_restart() -> None:
+def test_time_since_which_a_machine_has_been_unreachable_is_kept_across_a_pod_restart() -> None:
     """Check that a restarted pod, which has not queried the machine yet, continues the unreachable timer stored in the
     Lease.
     """
@@ -125,7 +125,7 @@ PROOFS = {
 
 
 @pytest.mark.parametrize("case", PROOFS)
-def test_deletion_counts_as_done_once_it_has_begun_and_a_reboot_as_failed_if_the_machine_never_returns(
+def test_sent_reboot_or_delete_is_classified_as_confirmed_pending_or_failed_from_the_machines_state(
     case: str,
 ) -> None:
     done, machines, silent, state = PROOFS[case]
@@ -134,7 +134,9 @@ def test_deletion_counts_as_done_once_it_has_begun_and_a_reboot_as_failed_if_the
 
 
 @pytest.mark.parametrize(("minutes", "state"), [(4.9, State.SENT), (5, State.UNPROVEN)])
-def test_reboot_is_unproven_if_machine_has_not_rebooted_after_five_minutes(minutes: float, state: State) -> None:
+def test_reboot_request_is_marked_unconfirmed_if_the_machine_has_not_rebooted_after_five_minutes(
+    minutes: float, state: State
+) -> None:
     answers = Round(NOON, {STUCK.uid: answer(STUCK.node)}, {})
     assert proof_of(act(minutes=minutes), make_poll(snapshot(STUCK)), answers) is state
 

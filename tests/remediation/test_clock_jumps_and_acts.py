@@ -73,7 +73,7 @@ def test_clock_jump_does_not_cause_earlier_reboot(jump: timedelta) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("jump", [timedelta(seconds=31), timedelta(hours=-1)], ids=str)
-def test_clock_jump_restarts_stuck_timer(jump: timedelta) -> None:
+def test_clock_jump_restarts_the_wait_before_a_stuck_machine_is_rebooted(jump: timedelta) -> None:
     """Check that a clock jump ten seconds before the machine would count as stuck (minute 38) restarts its timer.
 
     A clock that was set back must first catch up.
@@ -96,7 +96,7 @@ def test_remediation_requires_poll_and_talos_responses_to_be_at_most_ten_seconds
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
-def test_polled_cluster_state_is_too_old_for_remediation_after_the_api_server_clock_jumps_forward(
+def test_last_poll_counts_as_too_old_to_justify_remediation_after_the_api_server_clock_jumps_forward(
     jump: timedelta,
 ) -> None:
     """Check that a forward jump of the API server's clock expires the observed data, because the pod's own clock may
@@ -114,7 +114,7 @@ def fence(world: Simulation, clock: Clock, name: str) -> LeaseLock:
 
 
 @pytest.mark.parametrize("jump", JUMPS, ids=str)
-def test_clock_jump_does_not_shorten_wait_for_lease_takeover(jump: timedelta) -> None:
+def test_api_server_clock_jump_does_not_let_a_new_run_take_over_the_lease_early(jump: timedelta) -> None:
     world = Simulation(remediator=True, seed=1)
     clock = Clock(world)
     world.put_workflow("old", "uid-old")

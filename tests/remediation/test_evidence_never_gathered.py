@@ -80,7 +80,7 @@ def test_machine_that_loses_its_addresses_is_not_remediated(minute: float) -> No
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_a_machine_that_loses_its_addresses_after_its_reboot_is_not_deleted() -> None:
+def test_rebooted_machine_is_not_deleted_if_it_no_longer_has_an_ip_address_to_query() -> None:
     """Check that a machine that loses its addresses after a reboot is not deleted.
 
     It may have recovered, and neither the reboot nor its health can be confirmed.
@@ -161,7 +161,7 @@ def test_time_without_a_talos_credential_does_not_count_toward_how_long_a_machin
     assert all(minute >= 27 for minute in minutes), bench.text
 
 
-def test_at_most_five_minutes_without_a_workflow_pod_count_toward_a_machines_time_unreachable() -> None:
+def test_long_gap_without_a_step_pod_adds_at_most_five_minutes_to_the_time_a_machine_was_unreachable() -> None:
     """Check that at most five minutes of a gap with no running pod (minute 20 to 60) count towards a machine's time
     unreachable.
     """

@@ -98,7 +98,7 @@ def test_argo_retry_does_not_reset_remediation_budget() -> None:
 
 
 @pytest.mark.thorough
-def test_deleted_lease_stops_remediation_also_after_pod_restart() -> None:
+def test_run_reboots_no_machine_after_its_lease_was_deleted_even_if_its_pod_restarts() -> None:
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
     bench.simulation.at(20 * MINUTE, lambda: faults.drop_lease(bench.simulation, LEASE_NAME))
@@ -130,7 +130,9 @@ def test_lease_taken_by_another_run_stops_remediation() -> None:
     ],
     ids=["running", "elsewhere", "stranger"],
 )
-def test_lease_of_running_or_unknown_holder_is_never_taken_over(holder: str, sentence: str) -> None:
+def test_lease_is_never_taken_over_if_its_holder_is_still_running_or_cannot_be_checked(
+    holder: str, sentence: str
+) -> None:
     bench = Bench().roll()
     bench.simulation.put_workflow("other", "uid-2")
     put_lease(bench.simulation, {}, holder)

@@ -46,7 +46,7 @@ def broken(
 
 @pytest.mark.parametrize("scope", [CP, WORKERS])
 @pytest.mark.parametrize("action", Action)
-def test_reboot_or_delete_with_all_safety_conditions_confirmed_violates_no_invariant(
+def test_final_safety_check_passes_for_a_reboot_or_delete_that_meets_all_conditions(
     scope: object, action: Action
 ) -> None:
     assert broken(stuck(scope, action), action) == set()  # type: ignore[arg-type]
@@ -85,7 +85,7 @@ ABOUT_THE_MACHINE: dict[str, tuple[Callable[[Stuck], Stuck], str]] = {
 
 
 @pytest.mark.parametrize(("change", "invariant"), ABOUT_THE_MACHINE.values(), ids=ABOUT_THE_MACHINE)
-def test_final_safety_check_names_the_violated_invariant_for_each_unsafe_state_of_a_machine_or_peer(
+def test_safety_check_just_before_a_reboot_names_the_invariant_that_the_reboot_would_violate(
     change: Callable[[Stuck], Stuck], invariant: str
 ) -> None:
     facts = change(stuck(WORKERS, Action.REBOOT))
@@ -102,7 +102,7 @@ def test_remediation_violates_a_safety_invariant_if_the_cluster_was_recreated_un
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
-def test_invariants_reject_an_action_that_is_disabled_targets_the_pods_own_node_or_has_no_stated_reason() -> None:
+def test_invariants_forbid_a_disabled_action_an_unjustified_one_and_one_against_the_pods_own_node() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
     assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
@@ -110,7 +110,7 @@ def test_invariants_reject_an_action_that_is_disabled_targets_the_pods_own_node_
     assert broken(stuck(WORKERS, Action.REBOOT), why="") == {"S-16"}
 
 
-def test_missing_peer_machine_violates_the_invariant_that_all_peers_are_healthy() -> None:
+def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_missing() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     pools = tuple(replace(pool, replicas=4) for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools))) == {"S-1"}
@@ -119,7 +119,7 @@ def test_missing_peer_machine_violates_the_invariant_that_all_peers_are_healthy(
 # remediation records
 
 
-def test_reboot_is_rejected_unless_it_is_the_only_planned_action_recorded_in_the_lease() -> None:
+def test_final_safety_check_forbids_a_reboot_unless_it_is_the_only_planned_action_in_the_lease() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}

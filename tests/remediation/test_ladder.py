@@ -65,7 +65,7 @@ def test_exhausted_remediation_budget_also_blocks_later_runs() -> None:
     assert (bench.reboots, bench.deletes) == (1, 0)
 
 
-def test_remediation_is_allowed_again_after_a_day_and_a_pool_spec_change_even_if_its_budget_was_used_up() -> None:
+def test_used_up_remediation_budget_is_available_again_after_a_day_and_a_change_to_the_pools_spec() -> None:
     bench = Bench(parameters={"maxRemediations": "1"}).roll()
     hang_at_birth(bench, NEW["workers"], heals=True)
     assert bench.run().exit is Exit.DONE

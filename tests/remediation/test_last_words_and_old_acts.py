@@ -78,7 +78,7 @@ def test_writing_the_runs_result_to_the_lease_is_retried_until_it_succeeds(secon
 
 
 @pytest.mark.thorough
-def test_report_step_stores_the_run_result_if_the_rollout_step_failed_to_store_it_for_two_minutes() -> None:
+def test_report_step_writes_the_run_result_to_the_lease_if_the_rollout_step_could_not() -> None:
     bench, ending = breached(600)
     world = bench.simulation
     assert ending.exit is Exit.REFUSED, "the verdict stays what it was"
@@ -192,7 +192,7 @@ def test_remediation_record_is_kept_if_its_machine_is_missing_for_only_a_few_pol
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_remediation_record_is_kept_if_under_a_day_old_or_unconfirmed_or_if_the_pool_spec_is_unchanged(
+def test_recent_or_unconfirmed_remediation_record_is_kept_even_if_its_machine_is_gone(
     act: RemediationRecord,
 ) -> None:
     assert kept(act, AWAY)

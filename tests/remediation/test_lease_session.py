@@ -202,7 +202,7 @@ def test_lease_is_written_every_15_seconds_and_immediately_on_state_change() -> 
     assert pod.writes == written + 2, "a machine is down"
 
 
-def test_lease_renewal_does_not_read_workflow() -> None:
+def test_renewing_the_lease_makes_no_api_request_for_the_workflow_object() -> None:
     """Check that renewing the Lease does not read the Workflow, which is needed only to tell whether a pod without the
     Lease is the run's first.
     """
@@ -247,7 +247,7 @@ def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     assert pod.session.summary_of_acts() == f"; this run did: {mine}, {acts[2]}"
 
 
-def test_remediation_record_of_a_deleted_machine_is_dropped_after_three_polls_not_three_lease_renewals() -> None:
+def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_for_three_polls() -> None:
     """Check that Lease renewals do not count towards the three polls over 30 s for which a machine must be absent
     before its remediation record is pruned.
     """
@@ -300,7 +300,7 @@ def test_run_result_is_written_to_the_lease_by_the_last_step_or_by_the_first_ste
     assert finished(Pod(step=step), exit, *pools) == ("", *stored)
 
 
-def test_step_that_failed_to_acquire_the_lease_tries_again_at_the_end_to_store_its_result() -> None:
+def test_step_that_could_not_acquire_the_lease_retries_before_exiting_so_that_its_result_is_saved() -> None:
     pod = Pod(error=failing(Unreachable("reset"), 10, 0))
     memory = pod.begin()
     pod.world.advance(11)
@@ -376,7 +376,7 @@ def test_report_step_adds_no_error_message_if_it_lacks_permission_to_release_the
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_report_step_stores_a_truncated_message_and_the_exit_code_except_after_an_internal_error(
+def test_report_step_stores_the_runs_exit_code_in_the_lease_unless_it_is_an_internal_error(
     exit: Exit, kept: int | None
 ) -> None:
     pod, _ = first_pod()
@@ -389,7 +389,7 @@ def test_report_step_stores_a_truncated_message_and_the_exit_code_except_after_a
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_run_that_fails_on_a_replica_change_blocks_the_next_run_only_if_too_many_machines_were_down(
+def test_run_that_failed_because_replicas_changed_blocks_the_next_run_only_if_it_exceeded_the_budget(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
     """Check that a run that failed because `replicas` changed records no pool generations, so the next run needs no
@@ -407,7 +407,7 @@ def test_run_that_fails_on_a_replica_change_blocks_the_next_run_only_if_too_many
     assert ended.generations == followed
 
 
-def test_lease_deleted_before_pod_acquires_it_is_not_recreated() -> None:
+def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> None:
     pod = Pod(first_pod()[0].bench)
     faults.drop_lease(pod.world, LEASE_NAME)
     pod.session.take_up()

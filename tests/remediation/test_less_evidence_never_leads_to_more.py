@@ -257,7 +257,7 @@ def test_every_action_that_the_remediation_rules_allow_also_passes_the_final_saf
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
-def test_action_that_the_remediation_rules_allow_also_passes_the_final_safety_check(
+def test_reboot_or_delete_that_the_remediation_rules_allow_never_violates_a_safety_invariant(
     scope: Scope, allowed: int, action: Action
 ) -> None:
     """Check that the safety invariants agree with the rules on the poll just before the call, which is not yet part of

@@ -107,7 +107,7 @@ def test_remediation_is_blocked_while_another_machine_of_the_pool_is_missing_or_
     ],
 )
 @pytest.mark.parametrize("changes", [{"ready": Ready.FALSE}, {"deleting_since": NOON}], ids=["down", "deleting"])
-def test_control_plane_machine_down_blocks_worker_remediation_but_the_reverse_needs_a_shared_budget(
+def test_down_control_plane_machine_always_blocks_remediating_a_worker(
     changes: dict[str, object], scope: Scope, budget: BudgetScope, forbids: bool, action: Action
 ) -> None:
     """Check when an unavailable machine in the other scope blocks remediation.

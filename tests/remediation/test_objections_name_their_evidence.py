@@ -140,7 +140,7 @@ def test_reason_for_withholding_remediation_gives_the_machine_count_if_it_differ
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_unreliable_observations_block_remediation_and_the_reason_names_the_matching_rule() -> None:
+def test_remediation_is_blocked_under_a_specific_rule_id_for_each_kind_of_unreliable_machine_data() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
@@ -151,7 +151,7 @@ def test_unreliable_observations_block_remediation_and_the_reason_names_the_matc
     assert facts.against(first, replace(memory, steady=Streak(after(-600), 2))) == {"R-sight"}
 
 
-def test_reboot_is_allowed_exactly_30_minutes_after_a_boot_or_10_minutes_after_a_refused_reboot() -> None:
+def test_reboot_is_forbidden_until_30_minutes_after_a_boot_or_10_minutes_after_talos_refused_a_reboot() -> None:
     """Check that a reboot is allowed exactly half an hour after a boot (`stuckAfter`), and ten minutes after Talos
     refused one.
     """

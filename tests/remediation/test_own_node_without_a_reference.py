@@ -12,7 +12,9 @@ from tests.remediation.stuck_worlds import rung, stuck
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize("scope", SCOPES)
-def test_machine_hosting_the_steps_pod_is_recognized_by_its_talos_host_name(scope: Scope, action: Action) -> None:
+def test_machine_that_hosts_the_runs_own_pod_is_not_remediated_even_if_only_its_host_name_matches(
+    scope: Scope, action: Action
+) -> None:
     world = stuck(scope, action).with_machine(0, node="")
     assert world.order() is not None
     ours = "node-cp-1" if scope is Scope.CONTROL_PLANE else "node-w-1"

@@ -64,7 +64,7 @@ def test_no_rule_forbids_remediating_a_stuck_worker_in_an_otherwise_healthy_clus
     ],
     ids=["another-down", "another-deleting", "one-missing", "one-too-many"],
 )
-def test_remediation_is_blocked_if_another_machine_is_down_deleting_missing_or_surplus(
+def test_remediation_is_blocked_if_another_machine_is_down_or_deleting_or_the_machine_count_is_wrong(
     machines: tuple[Machine, ...], rule: str
 ) -> None:
     assert rules(snapshot(*machines)) == {rule}

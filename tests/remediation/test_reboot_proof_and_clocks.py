@@ -48,7 +48,7 @@ def test_machine_clock_change_does_not_confirm_reboot(step: int, seconds: int) -
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_clock_change_that_puts_boot_time_after_request_does_not_confirm_reboot(step: int) -> None:
+def test_machine_whose_clock_was_set_forward_is_not_mistaken_for_having_rebooted(step: int) -> None:
     """Check that a reboot is not confirmed for a machine that has been up for three days but reports a boot time after
     the request.
     """
@@ -130,7 +130,7 @@ def test_machine_that_ignored_the_reboot_is_not_deleted_even_if_its_reported_boo
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_jump_of_all_clocks_between_pods_does_not_confirm_reboot() -> None:
+def test_clock_jump_between_two_pods_of_a_run_is_not_mistaken_for_proof_that_a_machine_rebooted() -> None:
     """Check that a reboot is not confirmed when the machine's boot time and the API server's clock, from which the next
     pod takes its time, both jump four hours.
     """

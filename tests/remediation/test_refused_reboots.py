@@ -60,7 +60,7 @@ def test_refused_reboot_is_tried_three_times_ten_minutes_apart() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("refused", [1, 2])
-def test_a_refused_reboot_costs_no_budget(refused: int) -> None:
+def test_reboot_that_talos_refused_does_not_count_against_max_remediations(refused: int) -> None:
     bench, requests = refusing(refused, maxRemediations="1")
     bench.run()
     assert (len(requests), bench.reboots, bench.deletes) == (refused + 1, 1, 0), bench.text
@@ -91,7 +91,7 @@ def test_retry_limit_and_delay_for_reboots_that_talos_refused_survive_pod_restar
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", [RebootFault.LOST_BEFORE, RebootFault.IGNORED])
-def test_lost_or_ignored_reboot_request_counts_against_max_remediations_and_is_not_sent_again(
+def test_reboot_request_that_is_lost_or_ignored_still_counts_toward_the_remediation_limit(
     fault: RebootFault,
 ) -> None:
     bench, requests = refusing(maxRemediations="1")

@@ -132,7 +132,7 @@ def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs(
         assert isinstance(found, expected)
 
 
-def test_talos_response_is_attributed_to_a_machine_without_a_node_unless_it_names_another_machine() -> None:
+def test_machine_without_a_node_is_matched_to_any_talos_hostname_that_no_other_machine_has() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -140,13 +140,13 @@ def test_talos_response_is_attributed_to_a_machine_without_a_node_unless_it_name
 
 
 @pytest.mark.parametrize("action", Action)
-def test_unconfirmed_action_is_not_repeated(action: Action) -> None:
+def test_reboot_or_delete_that_had_no_visible_effect_is_not_repeated(action: Action) -> None:
     found = next_for(down("w-1"), done(down("w-1"), State.UNPROVEN, action))
     assert isinstance(found, Finding)
     assert "it is not repeated" in found.text
 
 
-def test_responding_machine_is_rebooted_with_its_reported_boot_time() -> None:
+def test_stuck_machine_that_responds_is_chosen_for_a_reboot_and_its_current_boot_time_is_recorded() -> None:
     target = down("w-1")
     answers = Round(NOON, {target.uid: Answer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {})
     memory = RunState(started_at=NOON - HOUR)
@@ -154,7 +154,7 @@ def test_responding_machine_is_rebooted_with_its_reported_boot_time() -> None:
     assert found == Rung(Action.REBOOT, "", 42)
 
 
-def test_machine_counts_as_stuck_since_it_last_made_progress_or_went_down_or_was_remediated() -> None:
+def test_stuck_timer_starts_at_the_machines_most_recent_progress_failure_or_remediation() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
@@ -186,7 +186,7 @@ def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -
 
 
 @pytest.mark.parametrize(("budget", "rule"), [("9", "R-ladder"), ("1", "R-budget")])
-def test_machine_that_was_already_down_does_not_fail_the_run_while_the_rollout_makes_progress(
+def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_once_the_rollout_stalls(
     budget: str, rule: str
 ) -> None:
     target = down("w-1")
@@ -205,7 +205,7 @@ def test_machine_that_was_already_down_does_not_fail_the_run_while_the_rollout_m
 @pytest.mark.parametrize(
     ("stage", "up_for", "ends"), [("running", 5, True), ("installing", 5, False), ("booting", 0.1, False)]
 )
-def test_exhausted_remediation_budget_does_not_end_run_while_machine_is_booting(
+def test_run_keeps_waiting_for_a_slowly_booting_machine_although_max_remediations_is_used_up(
     stage: str, up_for: float, ends: bool
 ) -> None:
     """Check that the run keeps waiting for a slowly booting machine after the only allowed reboot was spent on another

@@ -72,7 +72,7 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
-def test_time_unreachable_is_reset_when_the_machine_answers_or_is_not_queried(
+def test_timer_for_an_unreachable_machine_restarts_if_it_answers_a_query_or_a_poll_does_not_query_it(
     between: Answer | Unanswered | None,
 ) -> None:
     memory = RunState(started_at=after(-7200))
@@ -122,7 +122,7 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
 
 
 @pytest.mark.parametrize("others", [OTHERS, ()], ids=["all-are-silent", "nobody-else-was-asked"])
-def test_time_in_which_no_machine_answers_does_not_count_as_the_stuck_machine_being_unreachable(
+def test_stuck_machine_is_not_counted_as_unreachable_while_no_other_machine_answers_either(
     others: tuple[Machine, ...],
 ) -> None:
     """Check that an hour in which no machine answered does not count as the stuck machine being unreachable.

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.thorough
 STUCK = f"{WORKERS}-4"
 
 
-def test_slow_talos_connection_does_not_defer_reboot() -> None:
+def test_stuck_machine_is_rebooted_without_postponement_even_if_connecting_to_talos_takes_15_seconds() -> None:
     bench = bench_of("workers", heals=True)
     assert run(bench, lambda world: world.advance(15)).exit is Exit.DONE
     assert "remediation deferred" not in bench.text

@@ -125,7 +125,7 @@ def test_talos_is_queried_every_ten_seconds_regardless_of_poll_rate() -> None:
 
 
 @pytest.mark.parametrize("exit", [Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT])
-def test_poll_that_ends_run_makes_no_talos_query(exit: Exit) -> None:
+def test_talos_api_is_not_queried_once_the_run_has_decided_to_end(exit: Exit) -> None:
     assert asks(Verdict(exit, "it is over"), 5, looks=1) == [0]
 
 

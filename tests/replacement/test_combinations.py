@@ -12,7 +12,7 @@ pytestmark = pytest.mark.thorough
 
 
 @pytest.mark.parametrize(("pool", "error"), [("w", Conflict), ("cp", Unreachable)])
-def test_new_machine_that_was_once_ready_is_not_removed_while_a_check_fails_even_after_a_write_error(pool, error):
+def test_failed_write_does_not_make_the_run_forget_that_a_new_machine_was_ready_and_may_hold_data(pool, error):
     lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
     lab.check(lambda: healthy[0])
     lab.plan(successor, ready=60)
@@ -35,7 +35,7 @@ def test_new_machine_that_was_once_ready_is_not_removed_while_a_check_fails_even
     assert (errors, lab.removed) == ([], [f"{pool}-1"])
 
 
-def test_deleting_a_worker_that_was_added_between_runs_creates_a_replacement_record():
+def test_deletion_of_a_worker_that_was_added_between_two_runs_is_tracked_as_a_replacement():
     lab = Lab("w", workers={"w": 1})
     lab.run().succeeded()
     lab.scale("w", 2)
@@ -109,7 +109,7 @@ def test_new_machine_that_fails_during_its_soak_is_not_removed_even_if_its_commi
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_with_a_budget_of_two_no_more_than_two_replacements_are_ever_unfinished_at_once():
+def test_at_most_two_replacements_are_in_progress_if_max_concurrent_unavailable_is_two():
     lab = Lab("a", "b", workers={"a": 2, "b": 3})
     lab.scale("b", 2)
     lab.advance(5)

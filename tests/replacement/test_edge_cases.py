@@ -59,7 +59,7 @@ def test_failing_check_blocks_removing_a_failed_new_machine_that_served_workload
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_failing_check_blocks_removing_a_new_machine_that_may_have_been_ready_unseen_in_an_api_outage(pool, seconds):
+def test_failing_check_blocks_removing_a_new_machine_that_may_have_been_ready_during_an_api_outage(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -74,7 +74,7 @@ def test_failing_check_blocks_removing_a_new_machine_that_may_have_been_ready_un
     assert new not in lab.permitted
 
 
-def test_reboot_of_a_new_machine_in_another_pool_restarts_the_health_checks_stable_period():
+def test_health_check_must_pass_for_its_full_period_again_after_a_new_machine_in_another_pool_reboots():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
     nudge = lab.nudge
@@ -90,7 +90,7 @@ def test_reboot_of_a_new_machine_in_another_pool_restarts_the_health_checks_stab
     assert lab.removed == ["a-1"]
 
 
-def test_control_plane_with_a_health_check_waits_for_workers_for_which_an_operator_opened_the_gate():
+def test_control_plane_rollout_waits_while_workers_are_replaced_under_an_operators_gate_override():
     lab = Lab("w")
     lab.back_off()
     lab.commit("cp")
@@ -160,7 +160,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_run_reports_a_deadlock_if_a_worker_under_node_pressure_uses_up_the_cluster_wide_budget():
+def test_run_reports_a_deadlock_if_an_unavailable_worker_leaves_no_budget_to_upgrade_the_control_plane():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -199,7 +199,7 @@ def test_surplus_machine_in_a_pool_with_the_on_delete_strategy_does_not_block_ot
     assert lab.removed == ["a-1", "a-2"], run.sentence
 
 
-def test_broken_worker_bypasses_a_skip_for_repair_check_even_if_the_control_plane_kind_is_unsupported():
+def test_skip_for_repair_lets_a_broken_worker_be_replaced_even_with_an_unsupported_control_plane():
     lab = OtherControlPlane("w")
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.not_ready(lab, "w-2"))
@@ -208,7 +208,7 @@ def test_broken_worker_bypasses_a_skip_for_repair_check_even_if_the_control_plan
 
 
 @pytest.mark.thorough
-def test_run_gives_up_its_place_in_the_fleet_queue_if_a_flapping_machine_keeps_restarting_the_soak():
+def test_run_frees_its_concurrency_slot_if_a_flapping_machine_keeps_restarting_the_soak_time():
     lab = Lab("w")
     run = queued(lab, workersTimeout="10m", **canary(soak="30m"))
     lab.on_ready("w-4", every, lab, 1200, lambda: blip(lab, "w-4"), delay=100)

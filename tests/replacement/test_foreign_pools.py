@@ -59,7 +59,7 @@ def test_trouble_in_an_exempt_pool_does_not_end_the_run(trouble):
     assert (run.exit, lab.permitted) == (0, ["metal-1", "metal-2"])
 
 
-def test_exemption_does_not_extend_to_other_pools():
+def test_exempting_one_pool_from_the_gate_leaves_the_other_pools_gated():
     lab = with_cloud_pool("cloud", "metal")
     lab.check_fails_after_a_removal()
     lab.run(200, **EXEMPT)
@@ -73,7 +73,7 @@ def test_refusal_of_a_pool_with_max_surge_suggests_exempting_it():
 
 
 @pytest.mark.thorough
-def test_pool_with_nonzero_max_surge_does_not_block_other_pools_if_its_gate_is_manually_opened():
+def test_run_succeeds_with_a_nonzero_max_surge_pool_if_an_operator_has_opened_the_gate_for_that_pool():
     lab = with_cloud_pool(exempt=False)
     permits.override(lab, "MachineDeployment/cloud")
     lab.commit("cloud", "metal")

@@ -69,7 +69,7 @@ def test_worker_with_host_but_no_node_waits_for_check_window_and_approval(hold):
     assert lab.grants == []
 
 
-def test_worker_that_has_a_host_but_never_got_a_node_is_replaced_first_after_the_repair_after_timeout():
+def test_worker_whose_host_never_got_a_node_is_replaced_first_once_the_repair_timeout_has_passed():
     lab = with_unregistered_worker()
     lab.check()
     lab.run(280, until=lambda: lab.grants)
@@ -78,7 +78,7 @@ def test_worker_that_has_a_host_but_never_got_a_node_is_replaced_first_after_the
 
 @each_hold
 @pytest.mark.parametrize("status", [(), (gaps.CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
-def test_removing_a_worker_that_lost_its_node_ref_still_needs_passing_checks_a_window_and_approval(status, hold):
+def test_worker_that_lost_its_node_ref_gets_no_permit_while_a_check_window_or_approval_blocks_removals(status, hold):
     lab = Lab("w")
     lab.lose_node_reference("w-3")
     gaps.lose(lab, lab.machine("w-3"), *status)
@@ -87,7 +87,7 @@ def test_removing_a_worker_that_lost_its_node_ref_still_needs_passing_checks_a_w
     assert lab.grants == []
 
 
-def test_failing_check_still_blocks_removing_a_worker_that_has_an_empty_status_after_a_backup_restore():
+def test_worker_whose_status_was_lost_in_a_backup_restore_is_not_removed_while_a_health_check_fails():
     """Check that a restored worker with an empty status waits for a failing health check.
 
     Only `spec.providerID` shows that it has a host.

@@ -49,7 +49,7 @@ def test_next_machine_deployment_waits_for_soak_or_check_of_the_previous_ones_la
 
 
 @both_waits
-def test_workers_wait_for_the_soak_or_check_of_a_control_plane_replacement(wait):
+def test_workers_get_no_permit_until_a_new_control_plane_machine_has_passed_its_soak_or_health_check(wait):
     lab = Lab("w")
     lab.check(lambda: bool(lab.removed), name="start", stable_seconds=0, pool="workers/w")
     lab.at(50, lambda: faults.delete(lab, "cp-1"))
@@ -58,7 +58,7 @@ def test_workers_wait_for_the_soak_or_check_of_a_control_plane_replacement(wait)
 
 
 @pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
-def test_without_soak_or_checks_control_plane_waits_for_a_draining_worker_only_if_they_share_a_budget(
+def test_control_plane_waits_for_a_draining_worker_only_if_the_unavailability_budget_is_cluster_wide(
     budget_scope, overlaps
 ):
     lab = Lab("w")
@@ -83,7 +83,7 @@ def test_soak_time_of_an_unchanged_pool_does_not_stop_control_plane_and_workers_
     [(("cp",), "soak"), (("w",), "soak"), (("a", "b", "c"), "soak"), (("a", "b", "c"), "check")],
     ids=["cp-soak", "w-soak", "three pools-soak", "three pools-check"],
 )
-def test_budget_of_two_allows_two_unfinished_replacements_at_once(changed, wait):
+def test_unavailability_budget_of_two_allows_two_machines_to_be_replaced_at_once(changed, wait):
     lab = Lab(*changed, workers={"w": 3} if len(changed) == 1 else dict.fromkeys(changed, 1))
     lab.run(900, until=lambda: len(lab.grants) > 2, maxConcurrentUnavailable="2", **waiting(lab, wait))
     first, second, third = (grant.at for grant in lab.grants[:3])
@@ -91,7 +91,7 @@ def test_budget_of_two_allows_two_unfinished_replacements_at_once(changed, wait)
     assert lab.most_records == 2
 
 
-def test_budget_of_two_is_shared_by_control_plane_and_workers():
+def test_unavailability_budget_of_two_permits_one_worker_and_one_control_plane_machine_at_once():
     lab = Lab("w")
     lab.on_removal("w-1", lab.commit, "cp")
     lab.run(250, maxConcurrentUnavailable="2", **LONG_SOAK)
@@ -105,7 +105,7 @@ def test_failing_check_blocks_the_second_permit_even_if_two_machines_may_be_down
     assert lab.permitted == ["w-1"]
 
 
-def test_control_plane_permit_is_delayed_for_a_grace_period_after_a_worker_permit_is_revoked():
+def test_control_plane_permit_is_not_granted_until_some_time_after_a_worker_permit_was_revoked():
     lab = Lab("w")
     lab.stall("w")
     lab.on_grant(lab.commit, "cp", delay=10)
@@ -114,7 +114,7 @@ def test_control_plane_permit_is_delayed_for_a_grace_period_after_a_worker_permi
     assert lab.grants[1].at >= lab.grants[0].ended + 39
 
 
-def test_control_plane_gets_no_permit_while_an_override_to_remove_a_worker_is_unused():
+def test_control_plane_gets_no_permit_while_a_manually_allowed_worker_removal_is_still_pending():
     lab = Lab("cp", "w")
     lab.stall("w")
     permits.override(lab, f"MachineSet/{lab.machine('w-1').owner.name}", generation=1, floor=2)
@@ -182,7 +182,7 @@ def test_run_fails_if_a_scale_down_would_remove_more_machines_than_the_budget_al
 
 
 @pytest.mark.parametrize("parameters", [{}, {"maxConcurrentUnavailable": "2"} | SOAKING], ids=["no wait", "budget 2"])
-def test_scale_down_of_two_machines_is_permitted_without_soak_or_with_a_budget_of_two(parameters):
+def test_two_machines_may_be_removed_together_if_there_is_no_soak_or_two_may_be_unavailable(parameters):
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", 4)
     lab.run(100, until=lambda: lab.removed, **parameters)

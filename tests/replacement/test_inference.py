@@ -137,7 +137,7 @@ def test_machine_removed_between_runs_is_detected_and_its_replacement_soaks(pool
     assert 0 <= lab.grants[0].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-def test_worker_deleted_between_runs_delays_the_control_plane_until_its_replacement_has_soaked():
+def test_control_plane_permit_waits_for_the_soak_of_a_worker_that_was_replaced_between_two_runs():
     lab = Lab("cp")
     idle_run(lab)
     faults.delete(lab, "w-2")

@@ -50,7 +50,7 @@ def test_notification_about_a_check_that_fails_for_an_hour_includes_the_gate_ope
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("last", [False, True], ids=["before the next machine", "after the last machine"])
-def test_replacement_that_waits_for_a_failing_check_sends_a_notification_and_raises_the_alert(last):
+def test_run_blocked_by_a_failing_health_check_sends_a_notification_and_raises_an_alert(last):
     lab = Lab("w", workers={"w": 1 if last else 2})
     lab.check_fails_after_a_removal()
     lab.run(200, scope="workers")
@@ -115,7 +115,7 @@ def test_alert_fires_when_a_run_waits_an_hour_for_an_operator_to_set_the_delete_
 
 
 @pytest.mark.thorough
-def test_run_waiting_for_a_check_releases_its_place_in_the_fleet_queue_and_finishes_later():
+def test_run_blocked_by_a_failing_check_releases_the_max_concurrent_clusters_semaphore():
     lab = failing_check()
     lab.check(lambda: lab.seconds >= 1.5 * HOUR)
     suspended_at = []
@@ -127,7 +127,7 @@ def test_run_waiting_for_a_check_releases_its_place_in_the_fleet_queue_and_finis
 
 
 @pytest.mark.thorough
-def test_alert_and_replacement_record_remain_after_a_blocked_run_releases_its_argo_semaphore():
+def test_blocked_run_keeps_alerting_and_keeps_its_replacement_record_after_releasing_its_semaphore():
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -139,7 +139,7 @@ def test_alert_and_replacement_record_remain_after_a_blocked_run_releases_its_ar
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", ["successor", "bystander"])
-def test_run_keeps_the_fleet_semaphore_while_one_of_its_machines_is_down(down):
+def test_run_keeps_the_max_concurrent_clusters_semaphore_while_one_of_its_machines_is_down(down):
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -152,6 +152,6 @@ def test_run_keeps_the_fleet_semaphore_while_one_of_its_machines_is_down(down):
 
 
 @pytest.mark.thorough
-def test_failing_check_does_not_suspend_a_run_if_there_is_no_limit_on_concurrent_clusters():
+def test_run_blocked_by_a_failing_health_check_is_not_suspended_unless_max_concurrent_clusters_is_set():
     lab = failing_check()
     assert lab.run(2 * HOUR, **RARE_POLLS).suspensions == []

@@ -120,7 +120,7 @@ def test_rollout_permit_records_the_up_to_date_machine_set_only_for_the_pool_tha
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
-def test_gate_allows_the_machine_set_of_a_new_commit_once_the_earlier_permit_is_used_or_revoked(ending):
+def test_gate_blocks_a_new_commits_machine_set_only_until_the_pools_permit_is_used_or_revoked(ending):
     lab = Lab("w")
     if ending != "spent":
         lab.stall("w")
@@ -195,7 +195,7 @@ def test_permit_for_a_broken_worker_allows_no_removal_once_that_worker_has_recov
     assert (lab.permitted, lab.removed) == (["w-3"], [])
 
 
-def test_permit_for_a_broken_worker_removes_no_machine_if_that_worker_recovers_just_before_the_grant():
+def test_no_machine_is_removed_if_a_broken_worker_recovers_just_before_its_permit_is_granted():
     lab = racing("w")
     lab.break_node("w-3")
     lab.before_first_grant(lambda: faults.recover(lab, "w-3"))
@@ -204,7 +204,7 @@ def test_permit_for_a_broken_worker_removes_no_machine_if_that_worker_recovers_j
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_unused_permit_is_revoked_when_another_worker_fails_so_that_it_cannot_remove_that_worker():
+def test_unused_worker_permit_is_revoked_when_a_different_worker_becomes_not_ready():
     lab = racing("w")
     lab.stall("w")
     lab.on_grant(faults.not_ready, lab, "w-3", delay=20)
@@ -223,7 +223,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
 
 
 @pytest.mark.parametrize("pod", ["running", "lost"])
-def test_permit_granted_for_an_empty_replica_does_not_allow_removing_a_running_worker_later(pod):
+def test_permit_to_scale_down_a_replica_without_a_machine_never_removes_a_running_worker(pod):
     lab = Lab("w")
     lab.nudges = False
     lab.check(lambda: bool(lab.removed), stable_seconds=0)

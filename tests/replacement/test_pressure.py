@@ -60,7 +60,7 @@ def test_unavailable_machine_with_a_ready_node_is_not_replaced_outside_the_maint
 
 
 @both_pools
-def test_unavailable_machine_whose_node_is_ready_gets_a_permit_although_it_uses_up_the_budget(pool, degrade):
+def test_unavailable_machine_with_a_ready_node_gets_a_permit_to_be_replaced_although_no_budget_is_left(pool, degrade):
     lab = Lab(pool)
     lab.check()
     degrade(lab, f"{pool}-3")
@@ -81,7 +81,7 @@ def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_
 
 @both_pools
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
-def test_machine_under_node_pressure_waits_for_the_check_soak_or_approval_of_the_previous_replacement(pool, hold):
+def test_machine_with_node_pressure_gets_no_permit_while_a_health_check_soak_or_approval_is_pending(pool, hold):
     lab = Lab(pool)
     if hold == "check":
         lab.check_fails_after_a_removal(skip_for_repair=True)
@@ -92,7 +92,7 @@ def test_machine_under_node_pressure_waits_for_the_check_soak_or_approval_of_the
 
 
 @both_pools
-def test_machine_under_node_pressure_is_not_removed_while_a_check_fails_because_of_that_pressure(pool):
+def test_machine_under_node_pressure_gets_no_permit_while_a_health_check_fails(pool):
     lab = Lab(pool)
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.pressure(lab, f"{pool}-1"))

@@ -112,7 +112,7 @@ def test_replacement_stays_unfinished_after_the_soak_until_the_health_check_is_s
 
 
 @both_pools
-def test_successor_that_fails_during_its_soak_starts_the_soak_again(pool):
+def test_soak_time_restarts_if_the_new_machine_fails_during_it(pool):
     lab, name = Lab(pool), f"{pool}-4"
     lab.on_ready(name, faults.not_ready, lab, name, delay=100)
     lab.on_ready(name, faults.recover, lab, name, delay=130)
@@ -182,7 +182,7 @@ def test_existing_replacement_record_is_reused_if_the_new_machine_is_deleted_and
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-5") - SOAK < 10
 
 
-def test_run_skips_the_soak_but_waits_for_health_checks_if_the_pool_is_scaled_down_during_a_replacement():
+def test_replacement_cancelled_by_a_scale_down_needs_no_soak_but_still_waits_for_health_checks():
     lab, seen = Lab("w"), []
     lab.check(lambda: not lab.removed or lab.seconds >= 200)
     lab.on_removal("w-1", lab.scale, "w", 2)
@@ -202,7 +202,7 @@ def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
     assert lab.records == []
 
 
-def test_scaling_down_workers_restarts_the_time_that_checks_must_pass_before_a_control_plane_removal():
+def test_control_plane_permit_waits_for_checks_to_pass_for_a_full_period_after_a_worker_scale_down():
     lab = Lab("cp")
     lab.check(stable_seconds=100)
     lab.at(80, lambda: lab.scale("w", 2))

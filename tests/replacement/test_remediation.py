@@ -51,14 +51,14 @@ def served_then_failed() -> Lab:
     return lab
 
 
-def test_failing_health_check_stops_remediation_from_deleting_a_new_machine_that_was_once_ready():
+def test_remediation_does_not_delete_a_formerly_ready_new_machine_while_a_health_check_fails():
     lab = served_then_failed()
     lab.check(lambda: False, skip_for_repair=True)
     assert deleted(lab, **LONG_SOAK) == []
     assert lab.urgent
 
 
-def test_remediation_deletes_a_new_machine_that_was_ready_and_then_failed_when_health_checks_pass():
+def test_if_health_checks_pass_remediation_may_delete_a_new_machine_that_failed_after_being_ready():
     lab = served_then_failed()
     lab.check()
     assert deleted(lab, **LONG_SOAK) == ["w-4"]

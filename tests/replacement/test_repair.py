@@ -35,7 +35,7 @@ def test_not_ready_worker_is_replaced_out_of_order_once_repair_after_elapses():
     assert REPAIR <= lab.grants[0].at - failed <= REPAIR + 31
 
 
-def test_outage_shorter_than_repair_after_triggers_no_repair():
+def test_machine_that_recovers_before_the_repair_timeout_is_not_replaced_ahead_of_the_others():
     lab = Lab("w")
     faults.not_ready(lab, "w-3")
     lab.after(REPAIR - 20, faults.recover, lab, "w-3")
@@ -44,7 +44,7 @@ def test_outage_shorter_than_repair_after_triggers_no_repair():
 
 
 @pytest.mark.parametrize("earlier", ["outage", "pressure"])
-def test_earlier_outage_or_node_pressure_does_not_shorten_the_time_until_a_machine_counts_as_broken(earlier):
+def test_machine_that_just_became_not_ready_does_not_count_as_broken_because_of_an_earlier_problem(earlier):
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
@@ -58,7 +58,7 @@ def test_earlier_outage_or_node_pressure_does_not_shorten_the_time_until_a_machi
 
 
 @pytest.mark.parametrize("annotated", [False, True])
-def test_powered_off_worker_gets_a_permit_only_if_the_controller_would_remove_it_next(annotated):
+def test_powered_off_worker_skips_the_maintenance_window_only_if_it_has_the_delete_machine_annotation(annotated):
     lab = Lab("w")
     faults.power_loss(lab, "w-3")
     if annotated:
@@ -144,7 +144,7 @@ def test_broken_machine_is_not_removed_until_the_last_new_machine_has_finished_i
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_waits_for_the_window_or_approval_while_another_replacement_is_unfinished(hold):
+def test_broken_machine_cannot_skip_the_maintenance_window_or_approval_during_another_replacement(hold):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -185,7 +185,7 @@ def test_permit_to_remove_a_broken_machine_is_revoked_when_its_node_recovers():
     assert lab.grants[0].ended < lab.grants[0].at + 15
 
 
-def test_permit_is_granted_for_one_of_two_broken_workers_without_asking_for_a_delete_machine_annotation():
+def test_one_of_two_broken_workers_gets_a_permit_without_an_operator_having_to_annotate_it():
     lab = Lab("w", workers={"w": 3})
     for name in ("w-1", "w-2"):
         faults.not_ready(lab, name)

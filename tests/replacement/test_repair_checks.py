@@ -32,7 +32,7 @@ def assert_held_and_paged(lab: Lab, name: str, **parameters: str) -> None:
 
 
 @both_pools
-def test_broken_machine_is_replaced_despite_a_failing_check_that_passed_until_the_machine_broke(pool):
+def test_failing_check_does_not_block_replacing_a_broken_machine_if_it_passed_before_the_machine_broke(pool):
     lab = failing_machine(pool)
     lab.run(FAILURE + REPAIR + 120)
     assert lab.permitted == lab.removed == [f"{pool}-1"]
@@ -49,7 +49,7 @@ def test_broken_machine_is_not_replaced_if_a_health_check_was_already_failing_be
     assert_held_and_paged(failing_machine(pool, check_fails_at=FAILURE - 90), f"{pool}-1")
 
 
-def test_powered_off_machine_gets_a_permit_despite_a_skip_for_repair_check_that_failed_along_with_it():
+def test_machine_that_lost_power_gets_a_permit_although_that_made_a_skip_for_repair_check_fail():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < FAILURE, skip_for_repair=True)
@@ -59,7 +59,7 @@ def test_powered_off_machine_gets_a_permit_despite_a_skip_for_repair_check_that_
     assert lab.permitted == ["w-1"]
 
 
-def test_check_that_failed_shortly_before_machine_broke_blocks_repair():
+def test_broken_machine_is_not_replaced_if_a_health_check_began_to_fail_just_before_it_broke():
     """Check that a health check that failed two polls before the machine broke is not skipped for that machine."""
     assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")
 
@@ -68,7 +68,7 @@ def test_health_check_that_has_never_passed_blocks_replacing_a_broken_machine():
     assert_held_and_paged(failing_machine("w", check_fails_at=0), "w-1")
 
 
-def test_broken_machine_is_not_replaced_while_a_check_fails_that_began_failing_in_an_earlier_outage():
+def test_broken_machine_is_not_replaced_if_a_health_check_has_been_failing_since_an_earlier_outage():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
@@ -87,7 +87,7 @@ def test_failing_health_check_blocks_replacing_a_broken_machine_if_the_check_has
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_broken_machine_is_not_replaced_if_a_failing_check_last_passed_long_before_the_machine_broke():
+def test_health_check_that_began_failing_long_before_a_machine_broke_blocks_replacing_that_machine():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= 1000, name="freeze")
     lab.check(lambda: lab.seconds < 1000, skip_for_repair=True)
@@ -100,14 +100,16 @@ def test_broken_machine_is_not_replaced_if_a_failing_check_last_passed_long_befo
 
 
 @pytest.mark.parametrize(("pool", "other", "budget"), [("cp", "w-2", "1"), ("w", "cp-2", "1"), ("w", "x-1", "2")])
-def test_another_unavailable_machine_keeps_a_broken_machine_from_skipping_the_check(pool, other, budget):
+def test_broken_machine_is_not_replaced_during_a_failing_check_if_another_machine_is_also_unavailable(
+    pool, other, budget
+):
     lab = failing_machine(pool)
     lab.at(FAILURE + 60, lambda: faults.pressure(lab, other))
     lab.run(FAILURE + REPAIR + 70, maxConcurrentUnavailable=budget)
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 
 
-def test_repair_does_not_skip_a_failing_check_while_another_pool_is_missing_a_machine():
+def test_failing_check_blocks_replacing_a_broken_machine_while_another_pool_is_missing_a_machine():
     lab = failing_machine("cp")
     lab.plan("w-3", provision=1000)
     lab.at(FAILURE + 60, lambda: lab.scale("w", 3))
@@ -115,7 +117,7 @@ def test_repair_does_not_skip_a_failing_check_while_another_pool_is_missing_a_ma
     assert lab.grants == []
 
 
-def test_repair_is_held_unless_every_failing_check_has_skip_for_repair():
+def test_broken_machine_is_not_replaced_while_a_health_check_without_skip_for_repair_fails():
     lab = failing_machine("w")
     lab.check(lambda: lab.seconds < FAILURE + 10, name="database")
     assert_held_and_paged(lab, "w-1")
@@ -132,7 +134,7 @@ def test_broken_machine_gets_permit_once_the_check_passes(pool):
     assert lab.grants[0].at >= passes_from + STABLE
 
 
-def test_check_failing_since_a_worker_replacement_blocks_the_repair_of_a_broken_control_plane_machine():
+def test_broken_control_plane_machine_gets_no_permit_while_a_worker_replacement_keeps_a_check_failing():
     lab = Lab("w")
     lab.check_fails_after_a_removal(skip_for_repair=True)
     lab.on_ready("w-4", lab.commit, "cp", delay=40)

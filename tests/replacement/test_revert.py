@@ -41,7 +41,7 @@ def revert_and_run(lab: Lab, pool: str, seconds: float = 100, **parameters):
 
 
 @pytest.mark.parametrize(("pool", "stage"), [("cp", "ready"), ("w", "ready"), ("w", "boot"), ("w", "provision")])
-def test_revert_during_the_run_removes_a_never_ready_successor(pool, stage):
+def test_reverting_a_bad_commit_during_a_run_removes_the_new_machine_that_never_became_ready(pool, stage):
     lab = bad_commit(pool, stage)
     lab.on_removal(f"{pool}-1", lab.after, 40, lab.revert, pool)
     lab.run(250, until=lambda: len(lab.removed) > 1, repairAfter="1h")
@@ -92,7 +92,7 @@ def test_new_machine_that_was_never_ready_is_not_removed_while_another_etcd_memb
     assert lab.permitted == ["cp-1"]
 
 
-def test_permit_for_a_never_ready_successor_is_revoked_when_it_becomes_ready():
+def test_permit_to_remove_a_new_machine_that_was_never_ready_is_revoked_when_it_becomes_ready():
     lab = stuck("cp")
     lab.stall("cp")
     lab.once(lambda: len(lab.grants) > 1, lambda: lab.after(10, faults.recover, lab, "cp-4"))
@@ -117,7 +117,7 @@ def test_after_a_revert_a_failing_check_blocks_the_removal_of_a_new_machine_that
 
 @both_pools
 @pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
-def test_after_a_revert_a_new_machine_that_was_ready_between_runs_is_not_removed_while_a_check_fails(pool, seen):
+def test_failing_check_blocks_removing_a_reverted_commits_machine_if_it_was_ready_between_two_runs(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(name, boot=40, ready=60)
@@ -135,7 +135,7 @@ def test_after_a_revert_a_new_machine_that_was_ready_between_runs_is_not_removed
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_failing_check_blocks_removing_a_new_machine_that_was_briefly_ready_unseen_during_an_api_outage():
+def test_failing_check_blocks_removing_a_new_machine_that_was_ready_only_during_a_workload_api_outage():
     """Check that a replacement that was Ready only during a workload API outage waits for the failing check.
 
     Cluster API keeps the last Node conditions for five minutes, so they show no transition.
@@ -167,7 +167,7 @@ def test_new_machine_with_a_ready_node_under_resource_pressure_is_not_removed_wh
 
 
 @both_pools
-def test_failing_check_blocks_removing_a_stuck_new_machine_if_the_rollout_permit_status_was_lost(pool):
+def test_stuck_new_machine_cannot_skip_a_failing_health_check_if_its_replacement_record_was_lost(pool):
     lab = stuck(pool)
     lab.drop_status()
     revert_and_run(lab, pool)
@@ -185,7 +185,7 @@ def test_machine_added_by_a_scale_up_is_not_removed_while_a_check_fails_even_if_
     assert lab.grants == []
 
 
-def test_machine_broken_by_an_in_place_update_gets_no_permit_after_a_git_revert_while_a_check_fails():
+def test_failing_check_blocks_reverting_an_in_place_update_even_on_the_machine_that_the_update_broke():
     lab = in_place()
     lab.broken.add("cp-1")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)

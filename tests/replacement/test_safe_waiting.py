@@ -21,7 +21,7 @@ def blip(lab: Lab, start: float, *names: str) -> float:
     [("w", ["cp-2"]), ("w", ["w-2"]), ("w", ["x-1"]), ("w", ["w-2", "x-1"]), ("cp", ["cp-2"])],
     ids=lambda value: value if isinstance(value, str) else "+".join(value),
 )
-def test_short_outage_when_the_window_opens_delays_the_first_permit(pool, names):
+def test_node_that_is_briefly_not_ready_when_the_maintenance_window_opens_only_delays_the_first_permit(pool, names):
     lab = Lab(pool, workers={"w": 2, "x": 1})
     recovered = blip(lab, 2 * HOUR - 5, *names)
     run = lab.run(3 * HOUR, until=lambda: lab.grants, windows="mon 02:00 6h")
@@ -70,7 +70,7 @@ def corrected_replicas(lab: Lab) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("history", [corrected_strategy, corrected_replicas])
 @pytest.mark.parametrize("check", [False, True], ids=["no check", "check"])
-def test_surplus_machine_without_a_host_does_not_end_the_run(history, check):
+def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_host(history, check):
     lab = Lab(workers={"w": 2})
     history(lab)
     lab.advance(30)
@@ -81,7 +81,7 @@ def test_surplus_machine_without_a_host_does_not_end_the_run(history, check):
     assert lab.judge.peak == 1
 
 
-def test_surplus_machine_that_gets_a_removed_machines_host_is_recorded_as_its_replacement():
+def test_leftover_surge_machine_that_gets_a_removed_machines_host_is_recorded_as_its_replacement():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.run(250, **LONG_SOAK)

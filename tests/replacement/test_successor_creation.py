@@ -68,7 +68,7 @@ def test_broken_worker_is_replaced_once_control_plane_is_upgraded():
     assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-2", "w-1"]
 
 
-def test_broken_surplus_worker_is_removed_although_no_successor_can_be_created():
+def test_broken_worker_is_removed_after_a_scale_down_even_if_no_new_machine_can_be_created():
     lab = Lab("w", workers={"w": 2})
     lab.replace_first("w-3", **LONG_SOAK)
     lab.stop_run()
@@ -120,7 +120,7 @@ def test_control_plane_upgrade_does_not_wait_for_a_worker_that_can_only_be_creat
     assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
 
 
-def test_control_plane_still_soaks_while_a_new_worker_waits_for_the_control_plane_upgrade():
+def test_soak_between_control_plane_machines_is_not_skipped_for_a_worker_that_awaits_the_upgrade():
     lab = waiting_slot()
     lab.run(250, **LONG_SOAK)
     assert lab.permitted == ["w-1", "cp-1"]
@@ -138,7 +138,7 @@ def test_deadlock_between_control_plane_and_workers_sends_an_alert_with_fixes_an
 
 
 @pytest.mark.thorough
-def test_reverting_the_version_ends_a_deadlock_between_a_control_plane_upgrade_and_a_missing_worker():
+def test_reverting_an_upgrade_ends_the_deadlock_in_which_control_plane_and_worker_wait_for_each_other():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
@@ -146,7 +146,7 @@ def test_reverting_the_version_ends_a_deadlock_between_a_control_plane_upgrade_a
 
 
 @pytest.mark.thorough
-def test_manual_gate_overrides_end_the_deadlock_of_a_control_plane_upgrade_and_a_missing_worker():
+def test_gate_overrides_end_the_deadlock_in_which_control_plane_and_worker_wait_for_each_other():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
     lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
@@ -155,7 +155,7 @@ def test_manual_gate_overrides_end_the_deadlock_of_a_control_plane_upgrade_and_a
     assert lab.permitted == ["w-1", "w-2"]
 
 
-def test_upgrade_deadlock_under_cluster_wide_budget_is_reported_with_the_override_command():
+def test_deadlock_between_a_control_plane_upgrade_and_a_missing_worker_is_notified_with_a_fix_command():
     lab = waiting_slot()
     run = lab.run(250, budgetScope="cluster")
     assert lab.permitted == ["w-1"]

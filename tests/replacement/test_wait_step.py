@@ -155,7 +155,7 @@ def test_scaling_up_a_pool_does_not_end_the_wait_for_a_window_or_an_approval(wai
 
 
 @both_waits
-def test_revert_during_wait_ends_run_as_converged(wait):
+def test_run_succeeds_with_nothing_to_roll_out_if_the_commit_is_reverted_while_it_waits(wait):
     lab = Watched("w")
     lab.at(300, lambda: lab.revert("w"))
     run = lab.run(scope="workers", **wait)
@@ -172,7 +172,7 @@ def test_report_still_shows_the_control_plane_rollout_if_the_unapproved_worker_c
 
 
 @pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
-def test_run_can_suspend_only_if_its_workflow_has_a_template_named_waiting_or_wait_for_window(names, can):
+def test_run_can_suspend_itself_only_if_its_workflow_has_an_argo_template_for_waiting(names, can):
     stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
     assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
 
@@ -200,7 +200,7 @@ def test_waiting_run_fails_when_the_argo_suspend_node_for_approval_fails():
 
 
 @both_waits
-def test_stop_during_wait_is_reported_as_stopped_while_suspended(wait):
+def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_while_suspended(wait):
     lab = Watched("w")
     run = lab.run(300, **wait)
     active = suspensions.active(lab.workflow)
@@ -212,7 +212,7 @@ def test_stop_during_wait_is_reported_as_stopped_while_suspended(wait):
 
 
 @pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
-def test_wait_survives_killed_pod_and_does_not_count_toward_deadline(wait):
+def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_up_the_run_deadline(wait):
     lab = Watched("w")
     lab.at(300, lab.kill_pod)
     lab.at(1200, lambda: lab.last.approval and lab.last.approve())
@@ -231,7 +231,7 @@ def test_resuming_after_a_manual_suspend_is_not_an_approval_even_if_the_pod_rest
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
-def test_argo_resume_still_counts_as_approval_after_an_earlier_suspension_of_the_workflow_was_lifted():
+def test_argo_resume_approves_a_run_even_if_its_workflow_was_suspended_and_unsuspended_before():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(400, lambda: lab.set_suspend(False))
@@ -240,7 +240,7 @@ def test_argo_resume_still_counts_as_approval_after_an_earlier_suspension_of_the
 
 
 @both_waits
-def test_waiting_run_takes_over_lease_of_dead_run_without_looping(wait):
+def test_new_run_takes_over_the_lease_of_a_failed_run_and_then_waits_without_restarting_its_wait_step(wait):
     lab = Watched("w")
     lab.run(100, **wait).publish("Failed")
     run = lab.run(600, scope="workers", **wait)
@@ -269,7 +269,7 @@ def test_run_keeps_waiting_if_two_control_plane_machines_are_not_ready_when_the_
 
 
 @pytest.mark.parametrize("another_run", [False, True])
-def test_argo_retry_does_not_mistake_a_suspension_that_no_operator_resumed_for_an_approval(another_run):
+def test_argo_retry_of_a_run_that_ended_while_waiting_for_approval_does_not_count_as_approved(another_run):
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**APPROVAL)

@@ -47,7 +47,7 @@ def test_safety_model_does_not_require_a_soak_after_a_scale_down() -> None:
 
 
 @pytest.mark.parametrize("cause", [None, "commit", "budget"])
-def test_safety_model_flags_a_failed_run_unless_a_commit_or_budget_violation_explains_the_failure(
+def test_safety_checker_reports_a_run_that_failed_without_a_new_commit_or_a_budget_violation(
     cause: str | None,
 ) -> None:
     script = Script()
@@ -60,14 +60,14 @@ def test_safety_model_flags_a_failed_run_unless_a_commit_or_budget_violation_exp
     assert script.unsafe() == (set() if cause else {"needless-failure"})
 
 
-def test_safety_model_flags_a_stalled_rollout_of_a_healthy_cluster_even_if_an_operator_was_paged() -> None:
+def test_safety_model_reports_a_stalled_rollout_of_a_healthy_cluster_even_if_an_operator_was_paged() -> None:
     script = Script()
     script.history.notices.append(Notice(script.now, urgent=True))
     script.wait(2 * HOUR)
     assert script.kinds() == {"unfinished"}
 
 
-def test_model_flags_a_rollout_as_unfinished_if_a_broken_machine_remains_after_a_revert() -> None:
+def test_safety_checker_reports_a_rollout_as_unfinished_if_a_broken_machine_remains_after_a_revert() -> None:
     script = Script()
     script.permit("w-1")
     script.create("w-4", had_node=True, bad_spec=True, outdated=True)
@@ -87,7 +87,7 @@ def test_model_flags_a_rollout_as_unfinished_if_a_broken_machine_remains_after_a
     ],
     ids=["nothing", "not urgent", "before the hold", "late", "once", "daily"],
 )
-def test_safety_model_requires_an_urgent_notice_within_an_hour_of_a_stuck_rollout_and_daily_reminders(
+def test_safety_checker_requires_a_stuck_rollout_to_alert_within_an_hour_and_then_daily(
     notices: list[Notice], kinds: set[str]
 ) -> None:
     script = Script()
@@ -97,7 +97,7 @@ def test_safety_model_requires_an_urgent_notice_within_an_hour_of_a_stuck_rollou
     assert script.kinds() == kinds
 
 
-def test_safety_model_does_not_flag_a_rollout_as_stalled_after_its_run_has_failed() -> None:
+def test_safety_checker_reports_no_stalled_rollout_if_the_run_has_already_failed() -> None:
     script = Script()
     script.pool("w", bad_spec=True)
     script.end_run("failed")
@@ -106,7 +106,7 @@ def test_safety_model_does_not_flag_a_rollout_as_stalled_after_its_run_has_faile
 
 
 @pytest.mark.parametrize("asked", [True, False])
-def test_safety_model_flags_a_run_that_waits_hours_for_approval_without_asking_for_it(asked: bool) -> None:
+def test_safety_checker_flags_a_run_that_waits_hours_for_approval_without_notifying_anyone(asked: bool) -> None:
     script = Script()
     script.history.runs[-1].outcome = "approval"
     script.history.notices.append(Notice(script.now, asks_approval=asked))

@@ -15,21 +15,21 @@ def test_permit_during_storage_rebuild_is_a_violation(copies: int, kind: str) ->
     assert script.unsafe() == {kind, "overlap"}
 
 
-def test_safety_model_flags_a_second_permit_during_a_replacement_even_before_the_health_check_fails() -> None:
+def test_safety_checker_reports_a_permit_granted_while_another_machine_is_being_replaced() -> None:
     script = Script()
     script.permit("w-1")
     script.permit("cp-1")
     assert script.unsafe() == {"failing-check", "overlap"}
 
 
-def test_safety_model_does_not_flag_machine_removals_that_had_no_permit() -> None:
+def test_safety_checker_judges_only_permits_and_ignores_machines_removed_without_one() -> None:
     script = Script()
     script.remove("w-1")
     script.remove("w-2")
     assert script.unsafe() == set()
 
 
-def test_model_flags_one_permit_that_removes_two_machines_holding_replicas_of_the_same_volume() -> None:
+def test_safety_model_reports_a_permit_as_unsafe_if_it_removes_two_machines_with_copies_of_one_volume() -> None:
     script = Script()
     script.pool("w", replicas=2)
     script.permit("w-1", "w-2")
@@ -37,7 +37,7 @@ def test_model_flags_one_permit_that_removes_two_machines_holding_replicas_of_th
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_permit_is_flagged_as_unsafe_if_a_storage_host_was_down_long_enough_to_fail_the_health_check(
+def test_safety_checker_reports_a_permit_granted_while_the_storage_health_check_should_be_failing(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -51,7 +51,7 @@ def test_permit_is_flagged_as_unsafe_if_a_storage_host_was_down_long_enough_to_f
     ("age", "pod_lost", "kinds"),
     [(35, False, set()), (45, False, {"last-copy", "overlap"}), (45, True, set())],
 )
-def test_model_flags_a_permit_used_after_another_machine_was_deleted_if_the_run_had_time_to_revoke_it(
+def test_safety_model_flags_the_use_of_a_permit_that_the_run_should_have_revoked_by_then(
     age: float, pod_lost: bool, kinds: set[str]
 ) -> None:
     script = Script()
@@ -65,7 +65,9 @@ def test_model_flags_a_permit_used_after_another_machine_was_deleted_if_the_run_
 
 
 @pytest.mark.parametrize(("wait", "kinds"), [(0, {"overlap"}), (600, set())])
-def test_permit_granted_before_the_soak_ends_is_a_violation(wait: float, kinds: set[str]) -> None:
+def test_safety_model_flags_a_permit_that_is_granted_before_the_previous_machines_soak_time_ends(
+    wait: float, kinds: set[str]
+) -> None:
     script = Script(soak=600)
     script.replace("w-1", "w-4")
     script.wait(wait)
@@ -83,7 +85,7 @@ def test_permit_granted_before_the_soak_ends_is_a_violation(wait: float, kinds: 
     ],
     ids=["no Node", "never Ready", "up to date", "was Ready"],
 )
-def test_failing_check_allows_removing_a_new_machine_only_if_nodeless_or_outdated_and_never_ready(
+def test_removing_a_new_machine_while_a_check_fails_is_unsafe_if_that_machine_was_ever_ready(
     successor: dict, kinds: set[str]
 ) -> None:
     script = Script()
@@ -94,7 +96,7 @@ def test_failing_check_allows_removing_a_new_machine_only_if_nodeless_or_outdate
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
-def test_safety_model_flags_removal_of_the_wrong_machine_unless_the_deletion_order_changed_seconds_ago(
+def test_removing_a_machine_other_than_the_permitted_one_is_unsafe_unless_deletion_order_just_changed(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -110,7 +112,7 @@ def test_safety_model_flags_removal_of_the_wrong_machine_unless_the_deletion_ord
 
 
 @pytest.mark.parametrize("unmet", [None, "option", "duration", "Node is Ready", "failed before", "other machine"])
-def test_safety_model_accepts_a_repair_during_a_failing_check_only_if_all_conditions_for_skipping_hold(
+def test_safety_model_flags_a_repair_that_skips_a_failing_health_check_without_qualifying_for_that(
     unmet: str | None,
 ) -> None:
     script = Script(skip_for_repair=unmet != "option")
@@ -128,7 +130,7 @@ def test_safety_model_accepts_a_repair_during_a_failing_check_only_if_all_condit
 
 
 @pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
-def test_control_plane_permit_with_a_worker_missing_is_unsafe_except_for_a_repair_or_version_upgrade(
+def test_removing_a_control_plane_machine_while_a_worker_is_missing_is_safe_only_to_repair_or_upgrade(
     reason: str | None,
 ) -> None:
     script = Script()
@@ -142,7 +144,7 @@ def test_control_plane_permit_with_a_worker_missing_is_unsafe_except_for_a_repai
 
 
 @pytest.mark.parametrize(("replicas", "kinds"), [(3, {"no-successor"}), (2, set())])
-def test_safety_model_flags_permit_to_remove_a_worker_that_cannot_be_replaced_unless_pool_is_shrinking(
+def test_permit_for_a_worker_that_cannot_be_recreated_is_flagged_as_unsafe_unless_its_pool_shrinks(
     replicas: int, kinds: set[str]
 ) -> None:
     script = Script()
@@ -163,7 +165,9 @@ def test_safety_model_flags_a_permit_that_is_granted_before_a_commit_and_used_af
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
-def test_safety_model_flags_a_permit_that_is_used_long_after_the_run_was_suspended(age: float, kinds: set[str]) -> None:
+def test_safety_checker_reports_a_machine_removal_that_starts_long_after_the_run_was_suspended(
+    age: float, kinds: set[str]
+) -> None:
     script = Script()
     permit = script.grant("w-1")
     script.history.halts.append(Interval(script.now + 1))

@@ -39,7 +39,7 @@ def test_volume_without_a_complete_copy_is_never_rebuilt() -> None:
     assert not any(copy.complete for copy in data.volumes[0])
 
 
-def test_lost_copy_is_rebuilt_on_existing_host_after_replenish_delay() -> None:
+def test_lost_volume_replica_is_rebuilt_on_a_remaining_host_after_a_delay() -> None:
     data = storage("abc")
     assert data.update(0, serving("bc")) == 600
     assert data.update(600, serving("bc")) == 700

@@ -63,7 +63,7 @@ def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> No
 
 @pytest.mark.parametrize("seed", seeds(0, 3, 8))
 @pytest.mark.parametrize("situation", RARE)
-def test_rollout_with_rare_disturbance_has_no_violations(situation: str, seed: int) -> None:
+def test_rollout_with_a_rare_fault_violates_no_rule_of_the_safety_model(situation: str, seed: int) -> None:
     scenario, disturbance = RARE[situation]
     assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
 

@@ -8,7 +8,7 @@ from tests.seeded.bug import Bug
 HOMELAB, ARGO_CD = "workflows/manifests/cluster.py", "workflows/manifests/argocd.py"
 V, H = "tests/authoring/manifests/test_overlays.py::", "tests/authoring/manifests/test_health.py::"
 NEVER_BACK = H + "test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds"
-UNKNOWN = H + "test_stale_unknown_failed_or_paused_control_plane_is_not_healthy"
+UNKNOWN = H + "test_argo_cd_does_not_show_a_control_plane_as_healthy_if_it_is_stale_unknown_failed_or_paused"
 
 BUGS = (
     Bug(

@@ -45,7 +45,7 @@ BUGS = (
     Bug("cluster-deleting", PREFLIGHT, "    if cluster.deleting:\n", "    if False:\n",
         T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[cluster-deleting]"),
     Bug("bootstrapping", PREFLIGHT, "    if not cluster.control_plane_initialized:\n", "    if False:\n",
-        T + "preflight.py::test_preflight_exits_0_with_decision_bootstrapping_if_the_control_plane_is_not_initialised"),
+        T + "preflight.py::test_preflight_succeeds_and_reports_bootstrapping_if_the_control_plane_is_not_initialised_yet"),
     Bug("scaling-is-a-roll", PREFLIGHT, "if is_scaling(poll, ledger):", "if False:",
         T + "preflight.py::test_machine_count_that_differs_from_replicas_is_reported_as_scaling"),
     Bug("unhealthy-passes", PREFLIGHT, "if any(_has_failed(machine, poll) for machine in poll.machines):", "if False:",

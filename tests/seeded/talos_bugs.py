@@ -56,7 +56,7 @@ BUGS = (
         "guards/talos/methods.py",
         "await within(connection.limits.call, self._answer(connection, request))",
         "await self._answer(connection, request)",
-        "tests/talos/test_no_answer.py::test_one_hanging_call_makes_the_machine_unreachable",
+        "tests/talos/test_no_answer.py::test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs",
     ),
     Bug(
         "t-stranger-hides-a-silence",
@@ -115,7 +115,7 @@ BUGS = (
         AUTHORITY,
         "asks_for_a_certificate(error) or None",
         "asks_for_a_certificate(error)",
-        STRANGERS + "hanging_server_with_an_unknown_ca_is_reported_as_maintenance_mode_or_another_clusters_machine",
+        STRANGERS + "error_for_a_hanging_server_with_an_unknown_ca_suggests_maintenance_mode_or_another_cluster",
     ),
     Bug(
         "t-any-authority",

@@ -24,7 +24,7 @@ R, S = (
 NAMING, TRIGGERED = "guards/shared/naming.py", "guards/kube/argo/triggered.py"
 AGREE = T + "test_sensor_template_and_python_code_derive_the_same_valid_workflow_name"
 LITTLE = R + "test_event_source_sensor_and_backstop_have_minimal_permissions"
-LEFT = U + "test_backstop_skips_a_control_plane_that_has_a_run_is_deleting_is_unlabeled_or_changed_a_week_ago"
+LEFT = U + "test_periodic_resync_starts_a_run_only_for_a_recent_control_plane_change_that_has_none"
 
 BUGS = (
     Bug("filter-deletion", TRIGGER, "if new.deletionTimestamp ~= nil then return false end\n", "", F + "[deletion]"),
@@ -38,7 +38,7 @@ BUGS = (
     Bug("name-ends-in-a-dot", NAMING, ".removesuffix('-').removesuffix('.')", ".removesuffix('-')", AGREE),
     Bug("name-ends-in-a-dot-at-the-sensor", TRIGGER, ' | trimSuffix "." }}', " }}", AGREE),
     Bug("name-is-another-one", NAMING, ".removesuffix('-').removesuffix('.')", ".rstrip('-.')", T + "test_triggered_workflow_name_is_unchanged_from_previous_release"),
-    Bug("dots-in-keys", TRIGGER, 'key.replace(".", r"\\.")', "key", T + "test_sensor_and_backstop_create_identical_workflows"),
+    Bug("dots-in-keys", TRIGGER, 'key.replace(".", r"\\.")', "key", T + "test_argo_events_sensor_and_periodic_resync_create_identical_workflows"),
     Bug("postponed-without-a-word", TRIGGERED, ", **described}", "}", T + "test_triggered_run_has_template_labels_and_annotations_from_creation"),
     Bug("postponed-submission-without-a-word", "workflows/submission/workflow.py",
         "            **_described(target),\n", "",
@@ -66,7 +66,7 @@ BUGS = (
     Bug("look-labels-count", LOOK, ' and "f:spec" in mapping(manager, "fieldsV1")', "",
         L + "test_no_run_is_started_for_a_control_plane_that_is_deleting_or_unlabelled_or_last_changed_long_ago[old, only others' fields are young]"),
     Bug("look-oldest", LOOK, "return max((time", "return min((time", L + "test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry"),
-    Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_workflow_created_concurrently_by_sensor_is_not_an_error"),
+    Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_backstop_succeeds_if_the_sensor_has_just_created_the_same_workflow"),
     Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_backstop_exits_with_the_code_of_the_api_error_and_names_the_affected_control_plane[look]"),
     Bug("look-stops-at-the-first", LOOK, "yield _failed(f\"{kind}s in {namespace}\", error)\n        return",
         "raise", L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),

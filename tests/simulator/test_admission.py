@@ -86,14 +86,16 @@ def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(wo
         (lambda world: world.change("w", deletion_order="Newest"), "w-3"),
     ],
 )
-def test_worker_deletion_order_follows_readiness_annotation_and_policy(world, prepare, victim):
+def test_first_worker_to_be_deleted_depends_on_readiness_delete_machine_annotation_and_delete_policy(
+    world, prepare, victim
+):
     prepare(world)
     world.advance(60)
     permit_worker(world)
     assert removed(world) == [victim]
 
 
-def test_rollout_combined_with_a_scale_down_removes_no_worker_until_the_permit_allows_two_removals(world):
+def test_scale_down_during_a_rollout_needs_a_permit_for_two_workers_before_any_is_removed(world):
     world.change("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []
@@ -112,7 +114,7 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
     assert removed(world) == ["cp-1"]
 
 
-def test_simulated_rollout_permit_rejects_conflicting_writes_non_status_writes_and_the_dry_run_probe(world):
+def test_simulated_api_server_rejects_invalid_writes_to_the_rollout_permit(world):
     first = world.get(ROLLOUT_PERMIT, "default", "capi-rollout-homelab")
     world.admission.frozen = world.admission.cached
     probe = world.update_status(ROLLOUT_PERMIT, "default", first | {"status": {"run": "a"}}) | {

@@ -28,7 +28,7 @@ def test_brief_output_fits_35_lines_and_the_screen_width(name: str) -> None:
 
 
 @pytest.mark.thorough
-def test_rehearse_output_marks_two_down_control_plane_machines_as_allowed_only_if_the_overlap_is_brief() -> None:
+def test_rehearse_labels_a_brief_overlap_of_two_down_machines_as_allowed_but_not_a_long_one() -> None:
     assert "control-plane 2 for 19 s (brief overlap, allowed [G3])" in text(played("healthy"))
     late = text(played("too-late-nodes"))
     assert "allowed [G3]" not in late.partition("exit code 3")[2]
@@ -52,7 +52,7 @@ def test_long_successor_name_is_shortened_to_fit_the_table() -> None:
         assert max(map(len, rows)) <= WIDTH
 
 
-def test_the_table_fits_in_sixty_columns() -> None:
+def test_rehearse_table_fits_in_a_terminal_of_sixty_columns() -> None:
     assert max(len(row) for row, _ in table(played("one-by-one").frames[-1], 60)) <= 60
 
 

@@ -140,7 +140,7 @@ def test_a_learner_does_not_vote() -> None:
     assert simulation.etcd_quorum_lost, "one of two voters"
 
 
-def test_simulator_records_which_machines_reboot_cost_etcd_its_quorum() -> None:
+def test_simulator_records_which_machine_caused_etcd_to_lose_quorum_by_being_rebooted() -> None:
     simulation, talos = lab()
     faults.power_loss(simulation, f"{CP}-1")
     reboot(simulation, talos, f"{CP}-2")
@@ -150,7 +150,7 @@ def test_simulator_records_which_machines_reboot_cost_etcd_its_quorum() -> None:
     assert not simulation.etcd_lost_by(target(simulation, f"{CP}-3").uid)
 
 
-def test_reboot_is_not_blamed_for_quorum_loss_if_it_had_finished_or_the_machines_etcd_was_already_down() -> None:
+def test_simulator_does_not_blame_quorum_loss_on_a_finished_reboot_or_the_reboot_of_a_dead_member() -> None:
     simulation, talos = lab()
     reboot(simulation, talos, f"{CP}-2")
     simulation.advance(60)
@@ -163,7 +163,7 @@ def test_reboot_is_not_blamed_for_quorum_loss_if_it_had_finished_or_the_machines
     assert not simulation.etcd_lost_by(), "2 came back and died by itself, 3 had no etcd to take away"
 
 
-def test_simulator_blames_quorum_loss_on_an_earlier_machine_deletion_although_that_member_has_left_etcd() -> None:
+def test_simulator_blames_quorum_loss_on_an_earlier_machine_deletion_that_left_etcd_with_two_members() -> None:
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=NEVER)
     delete(simulation, f"{CP}-1")
@@ -251,7 +251,7 @@ def test_provider_removes_no_stale_etcd_member_until_every_machine_has_a_node() 
     assert simulation.etcd_lost_by()
 
 
-def test_five_member_rollout_completes_despite_late_removal_of_stale_member() -> None:
+def test_five_machine_control_plane_rollout_completes_although_a_dead_etcd_member_is_removed_late() -> None:
     simulation, _ = lab(5)
     simulation.plan(f"{CP}-6", boot=100)
     simulation.change(CP, config="2")
@@ -313,7 +313,7 @@ def test_graceful_leave_is_refused_while_one_of_three_members_is_down() -> None:
     assert names(simulation) == ["2", "3"], "without a quorum nothing is removed, not even by force"
 
 
-def test_provider_does_not_remove_an_unnamed_etcd_member_as_stale() -> None:
+def test_provider_does_not_remove_an_etcd_member_that_has_no_name_because_it_has_not_started_yet() -> None:
     simulation, _ = lab()
     etcd_faults.unstart(simulation, f"{CP}-2")
     simulation.look_again()

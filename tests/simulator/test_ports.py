@@ -67,7 +67,7 @@ def test_discovery_finds_the_served_infrastructure_kind_and_raises_for_another()
         simulation.discovered(INFRASTRUCTURE, "DevMachine")
 
 
-def test_revoked_permission_fails_access_review_and_request() -> None:
+def test_simulator_denies_both_the_access_review_and_the_request_after_a_permission_is_revoked() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert not simulation.allowed("list", MACHINE.group, MACHINE.plural, NAMESPACE)
@@ -88,7 +88,7 @@ def test_simulator_serves_the_configured_cluster_api_version_and_raises_for_othe
         Simulation(api="v1beta3")
 
 
-def test_get_of_unknown_name_raises_and_list_filters_by_label() -> None:
+def test_simulated_api_raises_not_found_for_an_unknown_name_and_filters_lists_by_label() -> None:
     simulation = Simulation()
     with pytest.raises(NotFound):
         simulation.get(CLUSTER, NAMESPACE, "other")
@@ -119,7 +119,7 @@ def test_simulator_wait_returns_early_only_when_a_watched_kind_changes() -> None
     assert (simulation.now() - began).total_seconds() < 40
 
 
-def test_management_outage_fails_all_requests_and_its_end_wakes_all_watches() -> None:
+def test_management_cluster_outage_fails_all_requests_and_all_watches_report_a_change_when_it_ends() -> None:
     simulation = Simulation(timings=LAB)
     simulation.watch([MACHINE, MACHINE_DEPLOYMENT], NAMESPACE, CLUSTER_LABEL)
     faults.cut_management(simulation, 100)
@@ -207,7 +207,7 @@ print(trace.hexdigest())
 
 
 @pytest.mark.thorough
-def test_the_same_seed_gives_the_same_trace_in_every_process() -> None:
+def test_simulation_with_the_same_seed_behaves_identically_in_separate_processes() -> None:
     def trace(hash_seed: str) -> str:
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
         done = subprocess.run(

@@ -138,7 +138,7 @@ def test_surge_machine_is_never_provisioned_because_there_is_no_spare_server() -
     assert simulation.down_now("workers") == 0
 
 
-def test_stuck_drain_keeps_reporting_draining_node() -> None:
+def test_machine_whose_drain_never_ends_keeps_its_deleting_condition_with_reason_draining_node() -> None:
     simulation = lab()
     simulation.plan(f"{WORKERS}-1", drain=NEVER)
     simulation.change(WORKERS, config="homelab-workers-2")
@@ -150,7 +150,7 @@ def test_stuck_drain_keeps_reporting_draining_node() -> None:
     assert len(machines(simulation, WORKERS)) == 3
 
 
-def test_paused_control_plane_stops_after_the_current_machine() -> None:
+def test_pausing_the_simulated_control_plane_stops_its_rollout_after_the_current_machine() -> None:
     simulation = lab()
     simulation.change(CP, config="2")
     simulation.advance(60, lambda: simulation.machine(f"{CP}-4") is not None)

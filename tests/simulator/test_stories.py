@@ -37,14 +37,14 @@ def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_n
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_remediation_rule_without_a_rehearse_scenario_is_mentioned_in_its_designated_test_file(rule: str) -> None:
+def test_every_remediation_rule_without_a_rehearse_scenario_is_mentioned_in_a_test_file(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("rule", [rule for rule in PROTECTING if rule not in NOT_PLAYED])
-def test_each_remediation_rule_has_a_rehearse_scenario_that_logs_it_blocking_an_action(rule: str) -> None:
+def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scenario(rule: str) -> None:
     fault, played = BY_RULE[rule], story(rule)
     assert played.exit == fault.expected, timeline(played)
     withheld = "remediation deferred" if rule == "R-withheld" else "not remediated"

@@ -145,7 +145,7 @@ def test_talos_query_uses_the_first_machine_address_that_responds(
     assert said.address == asked.addresses[0]
 
 
-def test_query_to_a_virtual_ip_listed_by_one_machine_can_be_answered_by_another(
+def test_query_to_a_machines_virtual_ip_can_be_answered_by_a_different_machine(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     faults.virtual_address(simulation, "10.90.0.1", listed_by=f"{CP}-1", answered_by=f"{CP}-2")

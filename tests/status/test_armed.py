@@ -49,18 +49,18 @@ def paused(poll: Poll) -> list[str]:
         ((down("w-1"), down("w-2"), machine("w-3")), "scope", []),
     ],
 )
-def test_arm_brake_pauses_only_the_pools_in_rollout_whose_budget_is_exceeded(
+def test_watch_with_the_arm_brake_flag_pauses_only_pools_whose_rollout_exceeds_the_budget(
     machines: tuple[Machine, ...], budget_scope: str, expected: list[str]
 ) -> None:
     assert paused(polled(snapshot(*machines), budgetScope=budget_scope)) == expected
 
 
-def test_arm_brake_pauses_a_control_plane_with_two_machines_down_despite_a_cluster_budget_of_two() -> None:
+def test_arm_brake_flag_pauses_a_control_plane_with_two_machines_down_even_if_the_budget_allows_two() -> None:
     seen = snapshot(*CP_VIOLATED, old("w-1"), old("w-2"), old("w-3"))
     assert paused(polled(seen, budgetScope="cluster", maxConcurrentUnavailable=2)) == [CP]
 
 
-def test_watch_with_arm_brake_does_not_pause_pools_right_after_the_api_server_clock_jumps() -> None:
+def test_arm_brake_option_does_not_pause_pools_right_after_the_api_server_clock_jumps() -> None:
     jumped = [
         replace(snapshot(*WORKERS_VIOLATED, at=after(second)), server_ahead=timedelta(hours=1))
         for second in (10, 40, 70, 100)
@@ -113,7 +113,9 @@ def violated() -> Person:
     return simulation
 
 
-def test_arm_brake_pauses_pool_and_machine_sets_at_the_second_poll_that_shows_a_violation(violated: Person) -> None:
+def test_arm_brake_option_pauses_the_pool_and_its_machine_sets_once_two_polls_show_a_budget_violation(
+    violated: Person,
+) -> None:
     eyes, said = reader(violated), []
     act, records = armed(violated, said.append), [violated.pool(WORKERS), *violated.all("MachineSet")]
 

@@ -246,5 +246,5 @@ def test_pause_owner_is_derived_from_annotations_and_field_managers(
     assert pause.braked_by({"kind": kind, "metadata": metadata}) == by
 
 
-def test_release_command_looks_for_the_field_manager_name_that_the_api_client_writes_with() -> None:
+def test_release_command_recognizes_pauses_by_the_field_manager_name_that_the_api_client_uses() -> None:
     assert calls._USER_AGENT.partition("/")[0] == pause.FIELD_MANAGER

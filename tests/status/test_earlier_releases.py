@@ -85,7 +85,7 @@ def test_report_corrects_the_count_of_replaced_machines_if_an_earlier_release_mi
     assert found.missing == ()
 
 
-def test_report_recovers_machines_and_findings_from_an_older_releases_log_that_contains_an_outage() -> None:
+def test_report_lists_replaced_machines_and_api_outages_from_a_log_written_by_an_older_release() -> None:
     found = report(recorded("86dd1b7", "blind")["workflow"])
     assert (pairs(found), found.replaced) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
     assert [slot.down for slot in found.slots if slot.scope == "control-plane"] == [timedelta(0)] * 3
@@ -125,7 +125,7 @@ def told(*said: Line) -> list[list[tuple[str, State, float]]]:
     return [[(s.machine, s.state, s.time / timedelta(minutes=1)) for s in slot.spans] for slot in found]
 
 
-def test_log_of_an_earlier_release_is_parsed_so_that_each_new_machine_follows_the_one_it_replaces() -> None:
+def test_report_pairs_each_new_machine_with_the_one_it_replaced_in_a_log_from_an_earlier_release() -> None:
     found = told(
         counted(0, 3), counted(1, 2, "w-1"), counted(3, 2), counted(4, 2, down="w-4"), counted(10, 3),
         counted(11, 2, "w-2", "w-2"),
@@ -136,7 +136,7 @@ def test_log_of_an_earlier_release_is_parsed_so_that_each_new_machine_follows_th
     ]
 
 
-def test_parser_of_old_run_logs_pairs_a_new_machine_with_a_deleted_one_not_with_one_still_deleting() -> None:
+def test_old_run_log_is_parsed_so_that_a_new_machine_replaces_the_machine_that_is_already_gone() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
@@ -160,12 +160,12 @@ def test_machines_hidden_by_an_outage_in_a_legacy_log_are_shown_as_unseen_and_no
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_machine_state_read_from_an_old_releases_log_is_kept_when_a_truncated_line_omits_the_machine() -> None:
+def test_parser_of_old_run_logs_keeps_a_machines_state_if_a_truncated_log_line_omits_that_machine() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 
 
-def test_replacements_are_inferred_from_machines_when_timeline_lines_are_missing() -> None:
+def test_report_infers_replacements_from_the_machines_if_part_of_the_runs_log_is_missing() -> None:
     """w-4 replaced w-1, w-5 replaced a machine whose deletion is not in the timeline, and w-6 is starting."""
     new = [
         machine(f"w-{n}", created_at=NOON + timedelta(minutes=at), ready_since=NOON + timedelta(minutes=at + 5))
@@ -188,11 +188,11 @@ def test_reason_for_a_slow_machine_deletion_is_extracted_from_a_legacy_timeline_
     ]  # fmt: skip
 
 
-def test_report_does_not_guess_the_replacement_of_a_machine_deleted_before_a_gap_in_the_log() -> None:
+def test_report_pairs_no_new_machine_with_a_deleted_one_if_log_lines_between_them_are_missing() -> None:
     cut = Line(at=None, step="workers", text="… lines left out: 9 …")
     found = told(counted(1, 2, "w-1"), cut, counted(30, 2, "w-3"), counted(31, 2), counted(32, 2, down="w-6"))
     assert [place[-1][:2] for place in found] == [("w-1", State.UNSEEN), ("w-6", State.STARTING)]
 
 
-def test_machine_in_both_cluster_and_control_plane_lines_of_a_legacy_timeline_is_reported_once() -> None:
+def test_machine_is_reported_once_although_an_older_releases_log_lists_it_on_two_lines() -> None:
     assert len(told(*(counted(0, 2, "cp-1", scope=scope) for scope in ("cluster", "control-plane")))) == 1

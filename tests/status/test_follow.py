@@ -86,7 +86,7 @@ def test_every_machine_change_is_printed_once() -> None:
     ]
 
 
-def test_polling_is_throttled_after_a_burst_until_the_rollout_makes_progress() -> None:
+def test_cli_throttles_polling_after_too_many_api_requests_until_the_rollout_makes_progress() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()
@@ -104,7 +104,7 @@ def test_polling_is_throttled_after_a_burst_until_the_rollout_makes_progress() -
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
-def test_following_a_cluster_announces_once_that_it_waits_for_the_next_run_unless_one_is_running(
+def test_following_a_cluster_without_an_active_run_announces_once_that_it_waits_for_the_next_run(
     workflow: dict[str, object], notices: int
 ) -> None:
     simulation = world("converged")

@@ -186,7 +186,7 @@ def test_new_and_deleting_machine_are_not_paired_as_a_replacement_if_both_appear
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_report_assumes_that_pending_deletions_and_recoveries_finished_while_a_step_restarted() -> None:
+def test_report_shows_deleting_machines_as_gone_and_down_machines_as_ready_after_a_step_restarts() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 

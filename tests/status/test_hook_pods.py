@@ -32,7 +32,7 @@ def blocked(template: str, path: str) -> Run:
         ("stage", f"{MACHINE}[1].replace(0)", ""),
     ],
 )
-def test_image_pull_back_off_of_a_hook_or_per_machine_pod_is_shown_but_is_not_fatal_to_the_run(
+def test_image_pull_back_off_in_a_hook_pod_is_shown_without_marking_the_run_as_unable_to_start(
     template: str, path: str, hook: str
 ) -> None:
     found = blocked(template, path)
@@ -45,6 +45,6 @@ def test_step_pod_in_image_pull_back_off_marks_run_as_unable_to_start(template: 
 
 
 @pytest.mark.parametrize("template", ["preflight", "workers", "wait"])
-def test_hook_template_named_like_a_built_in_step_is_not_mistaken_for_that_step(template: str) -> None:
+def test_cli_does_not_mistake_a_hook_template_named_preflight_or_workers_for_the_built_in_step(template: str) -> None:
     foreign = node(template, "Failed") | {"name": f"{REFERENCED}[0].{template}"}
     assert [step.name for step in read_steps(beside_the_step(foreign))] == ["control-plane"]

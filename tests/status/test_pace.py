@@ -99,7 +99,7 @@ def test_replacement_durations_are_stored_only_for_the_most_recently_rolled_out_
     assert (len(found), found[0], found[-1]) == (POOLS, "MachineDeployment w-1", str(pool(WORKERS)))
 
 
-def test_replacement_durations_round_trip_through_the_lease_and_a_malformed_annotation_is_ignored() -> None:
+def test_replacement_durations_stored_in_the_lease_are_read_back_unchanged() -> None:
     kept = {key: text for key, text in annotations(LeaseState(paces=BEFORE)).items() if text}
     assert list(kept) == [PACE]
     lease = {"name": "capi-rollout-homelab", "namespace": "default"}

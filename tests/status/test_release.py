@@ -28,7 +28,9 @@ BRAKED = snapshot(old("cp-1"), old("w-1"), old("gpu-1", pool="gpu"), pools=POOLS
         (POOLS, {"enforce": True}, Gate(missing="not found"), POOLS[1:]),
     ],
 )
-def test_release_detects_pools_that_would_exceed_a_budget_together(released, given, gate, together) -> None:
+def test_release_command_detects_that_unpausing_several_pools_would_exceed_the_unavailability_budget(
+    released, given, gate, together
+) -> None:
     poll = Poll(replace(BRAKED, gate=gate), RunState(started_at=NOON), parameters(**given))
     assert in_parallel(poll, released) == together
 

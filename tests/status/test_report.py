@@ -75,7 +75,7 @@ def test_truncated_or_lost_timeline_is_listed_as_missing() -> None:
     assert "killed" in of(finished()).missing[0]
 
 
-def test_report_includes_own_remediations_and_warning_events_of_other_controllers() -> None:
+def test_report_lists_this_runs_remediation_actions_and_the_warning_events_from_other_controllers() -> None:
     simulation = world("converged")
     deleting = "01-05 00:00:00 workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)"
     workflow = finished(timeline=deleting)
@@ -124,7 +124,7 @@ def test_report_notes_missing_data_if_reading_the_lease_and_events_is_forbidden(
     ]
 
 
-def test_report_is_refused_for_running_or_absent_workflow() -> None:
+def test_report_fails_with_a_suggested_command_if_the_workflow_is_missing_or_still_running() -> None:
     simulation = world("converged")
     with pytest.raises(NothingLeft, match=r"homelab.* Next: capi-rollout"):
         report(simulation)
@@ -141,7 +141,7 @@ def test_status_message_of_deleted_workflow_is_read_from_lease(tmp_path: Path) -
         report(simulation, RUN)
 
 
-def test_only_commands_are_wider_than_the_terminal() -> None:
+def test_report_lines_fit_the_terminal_width_except_for_kubectl_commands() -> None:
     brake = {"reason": "3 down [G2].", "commands": ("kubectl annotate this x=true", "kubectl annotate that x=true")}
     found = of(finished(timeline="12-31 23:59:00 workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)"))
     found = found.model_copy(update={"run": found.run.model_copy(update=brake)})

@@ -20,7 +20,7 @@ from workflows.live.situation import Reader
 from workflows.status.explain import explanation
 
 
-def test_run_parameters_take_precedence_and_empty_ones_fall_back_to_config_file() -> None:
+def test_cli_uses_a_runs_own_parameters_and_takes_those_that_are_empty_from_the_config_file() -> None:
     """The CLI matches the workflow steps, which use the config file's value for an empty run parameter."""
     simulation = world("healthy")
     put(simulation, run("Running", stuckAfter="7m", workersTimeout=""))
@@ -44,7 +44,7 @@ def test_run_creator_is_read_from_argo_creator_label_or_else_from_the_submitted_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_explain_describes_the_pool_in_the_runs_scope_when_control_plane_and_workers_both_roll_out(scope: str) -> None:
+def test_explain_describes_the_pool_that_the_run_covers_even_if_another_pool_is_also_rolling_out(scope: str) -> None:
     simulation = world("healthy")
     supervised(simulation, 3, scope=scope)
     now = reader(simulation).poll()

@@ -152,7 +152,7 @@ def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Resync) -> N
     assert says(ending.sentence, "default/cp", "already has run")
 
 
-def test_workflow_created_concurrently_by_sensor_is_not_an_error(api: FakeApi, poll: Resync) -> None:
+def test_backstop_succeeds_if_the_sensor_has_just_created_the_same_workflow(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     api.replies["POST", WORKFLOWS] = status(409, "already exists", reason="AlreadyExists")
 
@@ -188,7 +188,7 @@ def test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_ent
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_periodic_resync_only_suggests_the_submit_command_if_it_cannot_tell_when_the_spec_changed(
+def test_periodic_resync_starts_no_run_and_suggests_submit_if_the_time_of_the_spec_change_is_unknown(
     managers: list[Any], api: FakeApi, poll: Resync
 ) -> None:
     serve(api, control_plane("cp", *managers))

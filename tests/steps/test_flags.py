@@ -35,7 +35,7 @@ def test_abbreviated_flag_is_rejected() -> None:
 
 
 @pytest.mark.parametrize("name", ["", "a" * 64, "A", "a_b", "a.b", "-a", "a\n", "../a", "a,b=c", "{{x}}", "a b", "ä"])
-def test_invalid_cluster_name_is_rejected(name: str) -> None:
+def test_invalid_cluster_name_parameter_raises_bad_input(name: str) -> None:
     with pytest.raises(BadInput, match="clusterName"):
         read_parameters({"clusterName": name})
 
@@ -85,7 +85,7 @@ def test_grace_period_for_overlapping_control_plane_replacements_may_be_zero() -
     assert read_parameters({"clusterName": "x", "handoverGrace": "0s"}).handover_grace.total_seconds() == 0
 
 
-def test_all_invalid_values_are_reported_in_one_error() -> None:
+def test_all_invalid_step_parameters_are_reported_in_one_error() -> None:
     with pytest.raises(BadInput, match=r"scope.*pollInterval"):
         read_parameters({"clusterName": "x", "scope": "y", "pollInterval": "30"})
 

@@ -88,14 +88,16 @@ def test_pod_journal_writes_termination_log_outputs_and_progress_file(
     assert (done.read_text() if done.exists() else "") == ("1/2\n" if progress else "")
 
 
-def test_missing_termination_log_is_not_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_does_not_create_the_termination_log_file_if_it_does_not_exist(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(journals, "TERMINATION_LOG", tmp_path / "none")
     monkeypatch.setattr(journals, "OUTPUTS", tmp_path / "outputs")
     Journal.of_pod({}).end(NOW, Result(Exit.DONE, "all is well"))
     assert not (tmp_path / "none").exists()
 
 
-def test_first_result_is_final_and_later_output_is_dropped(tmp_path: Path) -> None:
+def test_step_keeps_its_first_result_and_logs_nothing_after_it(tmp_path: Path) -> None:
     journal, out = pod(tmp_path)
     first = Result(Exit.INTERRUPTED, "interrupted")
     assert journal.end(NOW, first) is first

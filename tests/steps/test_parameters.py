@@ -16,7 +16,7 @@ class Fields(BaseModel):
     workflow_name: str = Field("", json_schema_extra={"examples": ["run"]})
 
 
-def test_parameter_spec_captures_name_default_choices_and_description_of_field() -> None:
+def test_run_parameter_takes_its_name_default_choices_and_description_from_its_pydantic_field() -> None:
     """The WorkflowTemplate's arguments, the flags, the environment variables and the reference docs are all generated
     from the `ParameterSpec`s.
     """

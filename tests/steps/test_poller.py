@@ -73,7 +73,7 @@ def test_rate_limit_delay_under_a_millisecond_is_skipped(owes: float, waits: lis
     assert world.waits == waits
 
 
-def test_watch_event_ends_the_wait_and_only_the_next_poll_rereads_the_changed_kind() -> None:
+def test_watch_event_ends_the_wait_early_and_causes_the_changed_kind_to_be_reread_once() -> None:
     world = Counting({7: MACHINE}, owes=4)
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True
@@ -83,7 +83,7 @@ def test_watch_event_ends_the_wait_and_only_the_next_poll_rereads_the_changed_ki
     assert world.looks == [{MACHINE}, frozenset()]
 
 
-def test_watch_events_trigger_one_poll_for_all_changed_kinds_once_the_rate_limit_allows_it() -> None:
+def test_watch_events_that_arrive_during_a_rate_limit_delay_are_combined_into_one_poll() -> None:
     world = Counting({1: MACHINE, 2: CLUSTER}, owes=4)
     polls, _ = poller(world)
     assert polls.wait(timedelta(seconds=10)) is True
@@ -92,13 +92,13 @@ def test_watch_events_trigger_one_poll_for_all_changed_kinds_once_the_rate_limit
     assert world.looks == [{MACHINE, CLUSTER}]
 
 
-def test_poller_requests_no_poll_if_its_wait_ends_before_the_rate_limit_allows_one() -> None:
+def test_poller_skips_a_poll_if_the_rate_limit_would_delay_it_beyond_the_requested_wait_time() -> None:
     world = Counting({1: MACHINE}, owes=60)
     assert poller(world)[0].wait(timedelta(seconds=10)) is False
     assert world.second == 10
 
 
-def test_full_poll_lists_every_kind() -> None:
+def test_poller_lists_every_kubernetes_kind_again_when_asked_for_a_full_refresh() -> None:
     world = Counting()
     poller(world)[0].poll(whole=True)
     assert world.looks == [world.kinds]
@@ -143,7 +143,7 @@ def test_api_outage_fails_the_step_after_15_minutes_not_counting_an_earlier_outa
         ([Malformed("odd"), Unreachable("refused")], Exit.UNREACHABLE),
     ],
 )
-def test_long_outage_exits_with_a_retryable_code_if_any_of_its_errors_was_an_unreachable_api(
+def test_step_exits_with_a_retryable_code_after_a_long_outage_if_the_api_was_unreachable_at_any_point(
     errors: list[KubeError], code: Exit
 ) -> None:
     world = Counting()

@@ -93,7 +93,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_failed_preflight_step_outputs_the_decision_refused_but_a_failed_workers_step_outputs_none() -> None:
+def test_missing_rbac_permission_makes_only_the_preflight_step_output_a_decision_to_refuse_the_run() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED
@@ -108,7 +108,7 @@ def test_failed_preflight_step_outputs_the_decision_refused_but_a_failed_workers
         (3600, True, Exit.TIMED_OUT, Decision.REFUSED),
     ],
 )
-def test_preflight_waits_for_late_machine_status_before_refusing(
+def test_after_an_outage_preflight_waits_for_the_machines_status_to_update_before_it_refuses_the_run(
     held_back: float, cut_again: bool, code: Exit, decision: Decision
 ) -> None:
     """After a workload API outage, Cluster API updates the Machines' status one by one, so
@@ -130,7 +130,7 @@ def test_preflight_waits_for_late_machine_status_before_refusing(
 
 
 @pytest.mark.parametrize(("seen_at", "told"), [(NOON, "12:00:00"), (None, "12:00:09")])
-def test_status_message_is_stamped_with_the_time_of_its_poll(
+def test_final_log_line_of_a_step_has_the_timestamp_of_the_poll_that_produced_the_result(
     seen_at: object, told: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     simulation, out = Simulation(start=NOON), io.StringIO()

@@ -79,7 +79,7 @@ def test_workers_scope_needs_no_control_plane_permissions() -> None:
     assert Run(simulation).step("preflight", scope="workers").exit is Exit.DONE
 
 
-def test_pod_needs_permission_to_read_its_own_workflow() -> None:
+def test_preflight_exits_with_forbidden_if_its_pod_may_not_read_its_own_workflow() -> None:
     simulation = Simulation()
     simulation.revoked.add(("get", "workflows"))
     assert Run(simulation).step("preflight", workflowNamespace="argo").exit is Exit.FORBIDDEN

@@ -70,7 +70,9 @@ def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict
     return run.supervise(polls, world.seen(), session), session, out.getvalue().splitlines()
 
 
-def test_loop_polls_until_a_verdict_has_an_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_keeps_polling_until_the_rules_decide_that_it_has_succeeded_or_failed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     world = World()
     ending, session, said = supervised(world, monkeypatch, WAITS, WAITS, Verdict(Exit.REFUSED, "two are down"))
     at = BEGIN + timedelta(seconds=14)

@@ -13,7 +13,7 @@ from tests.core.builders import NOON
 
 
 @pytest.mark.parametrize(("left", "suspend"), [(None, "indefinite"), (timedelta(days=7, seconds=0.2), "604801s")])
-def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template_expression(
+def test_suspend_outputs_have_a_duration_rounded_up_to_seconds_and_no_argo_template_tags(
     tmp_path: Path, left: timedelta | None, suspend: str
 ) -> None:
     wait = Wait("approval", "seen {{{workflow.uid}}}", key="spec:workers")
@@ -24,7 +24,7 @@ def test_suspend_duration_is_rounded_up_and_reason_contains_no_argo_template_exp
 
 
 @pytest.mark.parametrize("code", Exit)
-def test_step_outputs_the_approval_request_to_cancel_only_if_argo_will_not_retry_the_step(
+def test_step_cancels_a_pending_approval_request_only_if_argo_will_not_retry_the_step(
     tmp_path: Path, code: Exit
 ) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)

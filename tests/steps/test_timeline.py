@@ -190,7 +190,7 @@ def test_workflow_with_same_name_but_other_uid_gives_no_timeline() -> None:
     assert list(lines(a_run(), "uid-2")) == []
 
 
-def test_timeline_is_read_from_compressed_nodes() -> None:
+def test_stored_step_logs_can_still_be_read_after_argo_compresses_the_workflows_nodes() -> None:
     """Argo compresses `status.nodes` above 1 MiB, a size that fifty step attempts with a timeline each may reach."""
     run = a_run()
     run["status"]["compressedNodes"] = b64encode(
@@ -209,7 +209,7 @@ BROKEN = {
 
 
 @pytest.mark.parametrize("case", BROKEN)
-def test_corrupt_compressed_nodes_raise_malformed(case: str) -> None:
+def test_corrupt_compressed_nodes_field_in_the_workflow_status_raises_a_malformed_error(case: str) -> None:
     with pytest.raises(Malformed, match="compressedNodes"):
         nodes_of({"status": {"compressedNodes": BROKEN[case]}})
 
@@ -237,7 +237,7 @@ def report(management: Management, outputs: Path) -> tuple[Result, str]:
     return ending, (outputs / "timeline").read_text()
 
 
-def test_log_that_the_report_step_stores_includes_the_stored_logs_of_all_earlier_steps(tmp_path: Path) -> None:
+def test_report_step_saves_the_logs_of_all_earlier_steps_together_with_its_own(tmp_path: Path) -> None:
     ending, timeline = report(Management(), tmp_path)
 
     assert ending.exit is Exit.DONE

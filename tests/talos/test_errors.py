@@ -93,7 +93,7 @@ def test_each_error_maps_to_its_failure_reason_and_message(
     assert (found.why, found.text) == (why, f"10.0.0.1: {doing}: {seen}, expected {EXPECTED[why]}")
 
 
-def test_cause_of_connection_loss_takes_precedence_over_generic_lost_error() -> None:
+def test_lost_connection_is_classified_by_the_tls_error_that_caused_it() -> None:
     lost = tls("TLSV1_ALERT_UNKNOWN_CA")
     for gone in (StreamTerminatedError("Connection lost"), NotSent("the connection was lost")):
         assert silent(gone, connection(lost=lost)).why is NoAnswer.DENIED
@@ -107,7 +107,7 @@ def test_error_text_from_machine_is_truncated_to_300_characters() -> None:
 
 
 @pytest.mark.parametrize("status", Status)
-def test_only_permission_auth_unimplemented_and_precondition_grpc_errors_count_as_a_refusal(status: Status) -> None:
+def test_reboot_counts_as_refused_only_for_grpc_statuses_that_mean_it_was_definitely_rejected(status: Status) -> None:
     no = {Status.PERMISSION_DENIED, Status.UNAUTHENTICATED, Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
     assert refused(GRPCError(status)) is (status in no)
 
@@ -121,7 +121,7 @@ def test_only_permission_auth_unimplemented_and_precondition_grpc_errors_count_a
         (ConnectionResetError("ALERT CERTIFICATE"), False),
     ],
 )
-def test_only_the_tls_alert_certificate_required_counts_as_a_request_for_a_client_certificate(
+def test_only_the_certificate_required_tls_alert_means_that_the_server_wants_a_client_certificate(
     error: Exception, asks: bool
 ) -> None:
     assert asks_for_a_certificate(error) is asks

@@ -139,7 +139,9 @@ def plain_maintenance(lab: Lab, address: str) -> None:
 
 
 @pytest.mark.parametrize("put", [maintenance, plain_maintenance])
-def test_maintenance_mode_is_recognised(lab: Lab, put: Place) -> None:
+def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_certificate_authority(
+    lab: Lab, put: Place
+) -> None:
     put(lab, HOME)
     answer = asked(lab)
     assert answer.why is NoAnswer.UNKNOWN_AUTHORITY
@@ -161,7 +163,7 @@ def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual
 
 
 @pytest.mark.thorough
-def test_hanging_server_with_an_unknown_ca_is_reported_as_maintenance_mode_or_another_clusters_machine(
+def test_error_for_a_hanging_server_with_an_unknown_ca_suggests_maintenance_mode_or_another_cluster(
     lab: Lab,
 ) -> None:
     """The server hangs after the handshake, so it is unknown whether it requires a client certificate."""

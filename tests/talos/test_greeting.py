@@ -14,7 +14,7 @@ SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 
 
 @pytest.mark.parametrize("length", range(len(SETTINGS)))
-def test_http2_server_greeting_is_recognized_only_once_its_settings_frame_is_complete(length: int) -> None:
+def test_server_is_recognized_as_http2_only_after_its_first_settings_frame_has_fully_arrived(length: int) -> None:
     assert greets(SETTINGS[:length]) is False
     assert greets(SETTINGS + SETTINGS[:length]) is True, "what follows it is not part of it"
 
@@ -64,7 +64,7 @@ def test_timeout_is_raised_even_if_the_task_swallows_cancellation() -> None:
     assert cancelled == [True], "what nobody waits for any more does not go on"
 
 
-def test_task_finished_before_timeout_returns_its_result_or_error() -> None:
+def test_timeout_wrapper_passes_on_the_result_or_exception_of_a_coroutine_that_finishes_in_time() -> None:
     async def work(result: int) -> int:
         return 6 // result
 

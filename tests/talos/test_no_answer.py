@@ -74,7 +74,7 @@ def test_byte_by_byte_response_times_out_at_the_call_limit(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-def test_one_hanging_call_makes_the_machine_unreachable(lab: Lab) -> None:
+def test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs(lab: Lab) -> None:
     lab.machine("cp-1", HOME).answers["SystemStat"] = hang
     answer = asked(lab, limits=Limits(call=0.3, machine=5))
     text = "127.0.0.1: SystemStat: no complete response within 0.3 s, expected an answer of the Talos API"

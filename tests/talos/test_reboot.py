@@ -85,7 +85,7 @@ def test_reboot_raises_not_connected_if_the_server_never_responds(lab: Lab) -> N
 
 
 @pytest.mark.thorough
-def test_a_role_that_may_not_reboot_is_refused(lab: Lab) -> None:
+def test_reboot_raises_refused_if_the_talosconfig_has_only_the_reader_role(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     lab.file.write_text(talosconfig(lab.authority, "os:reader"))
     with pytest.raises(Refused, match=r"not rebooted: 127.0.0.1: Reboot: not authorized \(PERMISSION_DENIED\)"):

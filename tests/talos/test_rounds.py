@@ -93,7 +93,7 @@ def test_client_reconnects_to_inspect_a_server_certificate_only_if_its_ca_is_unk
         assert looked_at
 
 
-def test_most_informative_failure_is_reported_when_a_machine_fails_differently_at_several_addresses() -> None:
+def test_most_informative_error_is_chosen_when_each_address_of_a_machine_gives_a_different_error() -> None:
     told = ("DENIED", "UNKNOWN_AUTHORITY", "BROKEN", "UNREACHABLE", "NOT_ASKED", "FOREIGN")
     silences = [Unanswered(NoAnswer[name], name) for name in told]
     while silences:

@@ -115,7 +115,9 @@ def encrypted(client: Pair) -> bytes:
     return key.private_bytes(serialization.Encoding.PEM, *form)
 
 
-def test_invalid_certificate_and_mismatched_or_encrypted_key_are_rejected(authority: Authority, client: Pair) -> None:
+def test_talosconfig_with_an_invalid_certificate_or_a_mismatched_or_encrypted_key_fails_to_load(
+    authority: Authority, client: Pair
+) -> None:
     def said(name: str, pem: bytes) -> str:
         return refused(with_value(authority, client, name, base64.b64encode(pem).decode()))
 

@@ -134,7 +134,7 @@ def test_source_is_detected_as_kustomization_chart_or_plain_directory(
         ("", "", []),
     ],
 )
-def test_application_files_are_found_through_source_sources_or_source_hydrator_unless_external(
+def test_verify_finds_an_applications_files_from_each_kind_of_source_field_in_its_spec(
     spec: str, expected: str, elsewhere: list[str], tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, spec, LAB)
@@ -192,7 +192,7 @@ def shown(found: list[Finding], folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("case", SAID)
-def test_source_with_cluster_api_objects_is_checked_for_plugins_jsonnet_bad_options_and_duplicates(
+def test_verify_reports_problems_in_an_argo_cd_application_source_that_holds_cluster_api_objects(
     case: str, tmp_path: Path
 ) -> None:
     options, files, expected = SAID[case]

@@ -60,7 +60,7 @@ def test_verify_checks_manifests_after_applying_the_source_options_of_an_argo_cd
     assert said(written(tmp_path, KUSTOMIZED | config | {"apps/app.yaml": app})) == expected
 
 
-def test_error_in_a_file_is_only_a_warning_if_argo_cd_deploys_other_files_but_not_that_one(
+def test_error_is_downgraded_to_a_warning_in_a_file_that_no_argo_cd_application_deploys(
     tmp_path: Path,
 ) -> None:
     sample = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")
@@ -73,7 +73,7 @@ def test_error_in_a_file_is_only_a_warning_if_argo_cd_deploys_other_files_but_no
     assert (found.unreached > 0, found.objects > 0) == (True, True)
 
 
-def test_template_with_unfilled_variables_gives_only_a_warning(tmp_path: Path) -> None:
+def test_clusterctl_template_with_unsubstituted_variables_gives_only_a_warning(tmp_path: Path) -> None:
     template = re.sub(r"homelab[\w-]*", r'"${CLUSTER_NAME}-\g<0>"', CLUSTER).replace(
         "replicas: 4", "replicas: ${WORKERS}"
     )

@@ -46,7 +46,7 @@ PATCH = "resources: ['https://example.org/argo-cd/install.yaml']\npatches: [{pat
 @pytest.mark.parametrize("wrong", SIDES)
 @pytest.mark.parametrize("settings", [MISSING, WAITS], ids=["missing", "waits"])
 @pytest.mark.parametrize("case", PLACES)
-def test_health_check_of_each_argo_cd_is_validated_separately(
+def test_verify_checks_the_health_check_settings_of_each_argo_cd_instance_separately(
     case: str, settings: str, wrong: str, tmp_path: Path
 ) -> None:
     files, expected = PLACES[case]
@@ -68,14 +68,14 @@ def test_health_check_of_each_argo_cd_is_validated_separately(
     assert at(tmp_path, tree(wrong)) == {expected.format(wrong)}
 
 
-def test_each_argo_cd_instance_that_may_deploy_the_cluster_needs_the_machine_deployment_health_check(
+def test_verify_reports_missing_machine_deployment_health_check_even_if_another_argo_cd_instance_has_it(
     tmp_path: Path,
 ) -> None:
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"b/cm.yaml"}
 
 
-def test_application_namespace_selects_among_argo_cds_in_one_cluster(tmp_path: Path) -> None:
+def test_application_is_checked_against_the_argo_cd_instance_in_its_own_namespace(tmp_path: Path) -> None:
     aside = MISSING.replace("namespace: argocd", "namespace: aside")
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": aside, "by.yaml": application()}
     assert at(tmp_path, files) == set()
@@ -111,7 +111,7 @@ OPERATOR = (
 )
 
 
-def test_health_check_in_an_argocd_resource_applies_only_to_the_argo_cd_instance_in_the_same_folder(
+def test_health_check_set_in_an_argocd_custom_resource_does_not_count_for_an_argo_cd_in_another_folder(
     tmp_path: Path,
 ) -> None:
     files = {f"{side}/x.yaml": MACHINES[side] for side in SIDES} | {f"{side}/cm.yaml": MISSING for side in SIDES}
@@ -124,7 +124,7 @@ KSOPS = (
 )
 
 
-def test_kustomize_build_options_come_from_the_responsible_argo_cd(tmp_path: Path) -> None:
+def test_each_kustomization_is_checked_against_the_build_options_of_its_own_argo_cd_instance(tmp_path: Path) -> None:
     files = {f"{side}/s/kustomization.yaml": "generators: [g.yaml]\n" for side in SIDES}
     files |= {f"{side}/s/g.yaml": KSOPS for side in SIDES}
     right = f"{RIGHT}  kustomize.buildOptions: --enable-alpha-plugins --enable-exec\n"
@@ -135,14 +135,14 @@ def test_kustomize_build_options_come_from_the_responsible_argo_cd(tmp_path: Pat
     assert (found.place.path, str(found.level)) == (f"{tmp_path}/south/s/g.yaml", "warning")
 
 
-def test_repository_with_a_single_argocd_cm_has_it_checked_whichever_folder_it_is_in(tmp_path: Path) -> None:
+def test_verify_checks_the_only_argocd_cm_of_a_repository_regardless_of_its_folder(tmp_path: Path) -> None:
     files = {"lab/x.yaml": CLUSTER, "far/away/cm.yaml": MISSING}
     assert at(tmp_path, files) == {"far/away/cm.yaml"}
     others = {"lab/other.yaml": MISSING.replace("argocd-cm", "other"), "lab/s.yaml": MISSING.replace("ConfigMap", "X")}
     assert at(tmp_path, others) == {"far/away/cm.yaml"}
 
 
-def test_argo_cd_instance_is_chosen_by_the_applications_own_file_path_and_not_by_its_parents_path(
+def test_application_is_matched_to_an_argo_cd_instance_by_its_own_file_path_not_by_its_parent_apps_path(
     tmp_path: Path,
 ) -> None:
     files = {"root.yaml": application("root", "path: apps", "    directory: {recurse: true}\n"), "lab/x.yaml": CLUSTER}
@@ -150,7 +150,7 @@ def test_argo_cd_instance_is_chosen_by_the_applications_own_file_path_and_not_by
     assert at(tmp_path, files) == set()
 
 
-def test_folder_without_an_application_uses_the_argocd_cm_closest_by_path_whatever_its_namespace(
+def test_verify_uses_the_nearest_argocd_cm_file_for_a_folder_that_no_application_deploys(
     tmp_path: Path,
 ) -> None:
     files = {"a/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING.replace(", namespace: argocd", "")}

@@ -136,7 +136,9 @@ def test_number_with_5000_digits_gives_findings_without_crashing(old: str, new: 
     assert report(written(tmp_path, {"all.yaml": CLUSTER.replace(old, new.format("1" * 5000))})).findings
 
 
-def test_secret_resembling_many_public_keys_is_flagged_without_hanging(tmp_path: Path) -> None:
+def test_verify_reports_a_plaintext_secret_without_hanging_on_a_value_that_looks_like_many_ssh_keys(
+    tmp_path: Path,
+) -> None:
     keys = "ssh-rsa AAAAB x " * 60
     secret = f'apiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\nstringData: {{a: "{keys}\\n!"}}\n'
     assert said(written(tmp_path, {"s.yaml": secret})) == {("plaintext-secret", "error")}

@@ -94,7 +94,9 @@ def test_moving_rollout_after_to_its_v1beta2_field_with_the_same_date_starts_no_
     assert [line_of(each).strip() for each in found] == ["after: '2027-01-01T00:00:00Z'", "version: v1.36.2"]
 
 
-def test_file_is_compared_with_its_own_history_after_application_is_renamed(tmp_path: Path) -> None:
+def test_manifest_is_still_compared_with_its_previous_version_after_its_argo_cd_application_is_renamed(
+    tmp_path: Path,
+) -> None:
     """Two clusters have templates with the same name but different disks, and both their Applications are renamed."""
     site = f"{HEAD}  disk: /dev/sd"
     files = {"a/x.yaml": f"{site}a\n", "b/x.yaml": f"{site}b\n"}
@@ -108,7 +110,9 @@ def test_file_is_compared_with_its_own_history_after_application_is_renamed(tmp_
     assert found.place.path == f"{tmp_path}/b/x.yaml"
 
 
-def test_pools_of_two_clusters_may_roll_at_once(tmp_path: Path) -> None:
+def test_verify_allows_one_commit_to_roll_out_two_worker_pools_only_if_they_are_in_different_clusters(
+    tmp_path: Path,
+) -> None:
     pools = {f"{name}.yaml": CLUSTER.split("---\n")[5].replace("homelab", name) for name in ("north", "south")}
     changed = {path: text.replace("v1.36.1", "v1.36.2") for path, text in pools.items()}
     assert all("kind: MachineDeployment" in text for text in pools.values())

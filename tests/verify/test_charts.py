@@ -159,7 +159,7 @@ def test_helm_output_with_invalid_utf8_is_still_parsed(tmp_path: Path) -> None:
     ("release", "rendered", "place"),
     [(RELEASE, "helm template lab chart", AT.place), (None, "helm template chart", Place("chart/Chart.yaml", 1))],
 )
-def test_without_helm_chart_is_reported_with_command_to_verify_it(
+def test_if_helm_is_not_available_a_chart_gets_a_warning_with_the_command_to_render_and_verify_it(
     release: Release | None, rendered: str, place: Place
 ) -> None:
     found = Charts(["chart/Chart.yaml"], None, ".").build("chart", release)

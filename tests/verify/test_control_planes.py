@@ -120,7 +120,7 @@ def test_plan_reports_no_machine_replacement_for_a_coredns_change_in_a_kubeadm_c
     ],
     ids=["first machine", "certificates", "another schema"],
 )
-def test_plan_reports_an_unknown_effect_for_a_change_that_depends_on_the_live_machines(
+def test_plan_says_that_it_cannot_predict_a_rollout_if_that_depends_on_machines_in_the_live_cluster(
     before: str, after: str, tmp_path: Path
 ) -> None:
     found = of_files(compare(tmp_path, {"all.yaml": before}, {"all.yaml": after}))

@@ -31,7 +31,7 @@ def source(name: str, kind: str = "GitRepository") -> str:
     ],
 )
 @pytest.mark.parametrize("path", ["./lab", "gone"])
-def test_kustomization_applies_to_the_namespace_and_cluster_in_its_target_namespace_and_kubeconfig(
+def test_target_namespace_and_kubeconfig_fields_determine_where_a_flux_kustomization_applies_objects(
     path: str, more: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     (found,) = made(loaded(tmp_path, LAB | {"by.yaml": flux("x", path, more)}))
@@ -94,7 +94,7 @@ def test_flux_source_is_matched_to_the_verified_repository_by_name_path_or_url(c
         ("y", OTHER, False),
     ],
 )
-def test_flux_source_counts_as_the_verified_repository_only_if_its_url_matches_the_git_remote(
+def test_verify_builds_a_flux_kustomization_only_if_its_source_url_matches_the_local_git_remote(
     name: str, url: str, ours: bool, tmp_path: Path
 ) -> None:
     by = flux("x", "./lab", source=source(name)) + repository(name, url) + repository("same", REPOSITORY)

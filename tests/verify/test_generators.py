@@ -139,7 +139,9 @@ def test_each_generator_yields_the_expected_template_parameters(case: str, tmp_p
         ("matchLabels: {live: 'false'}, matchExpressions: [{key: live, operator: Exists}]", ["b"]),
     ],
 )
-def test_generator_selector_matches_parameters_as_labels(selector: str, expected: list[str], tmp_path: Path) -> None:
+def test_application_set_generator_selector_treats_generated_parameters_as_labels(
+    selector: str, expected: list[str], tmp_path: Path
+) -> None:
     elements = "[{n: a, live: true, at: {rack: 1}}, {n: b, live: false}, {n: c}]"
     assert named(tmp_path, f"{{list: {{elements: {elements}}}, selector: {{{selector}}}}}", "{{.n}}") == expected
     assert named(tmp_path, f"{{clusters: {{}}, selector: {{{selector}}}}}", "x") == ["x"], "nothing is known of these"

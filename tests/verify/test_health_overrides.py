@@ -24,7 +24,9 @@ CHECKS = ", healthChecks: [{kind: Deployment}, {kind: MachineDeployment}]"
         (f"{WAIT}, healthCheckExprs: [{{kind: MachineDeployment, current: status.phase == 'Running'}}]", WAIT),
     ],
 )
-def test_flux_must_not_wait_for_machine_deployments(workers: str, line: str, tmp_path: Path) -> None:
+def test_verify_reports_an_error_if_flux_waits_for_machine_deployments_before_the_control_plane(
+    workers: str, line: str, tmp_path: Path
+) -> None:
     steps = flux("a", "./a", workers) + flux("b", "./b", ", dependsOn: [{name: a}]")
     found = told(written(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}), "health-override")
     assert [(level, line in seen) for level, seen in found] == ([("error", True)] if line else [])
@@ -32,9 +34,7 @@ def test_flux_must_not_wait_for_machine_deployments(workers: str, line: str, tmp
 
 
 @pytest.mark.parametrize("field", ["wait: true", "healthChecks: [{kind: MachineDeployment}]"])
-def test_flux_kustomization_that_waits_for_workers_before_the_control_plane_is_reported_at_that_line(
-    field: str, tmp_path: Path
-) -> None:
+def test_error_about_flux_waiting_for_workers_points_to_the_line_that_makes_it_wait(field: str, tmp_path: Path) -> None:
     steps = STEP.format("a", field) + STEP.format("b", "dependsOn: [{name: a}]")
     found = ruled(tmp_path, {"a/x.yaml": HEAD, "b/x.yaml": CONTROL_PLANE, "by.yaml": steps}, health)
     assert {(each.object, line_of(each)) for each in found} == {("Kustomization a", f"  {field}")}

@@ -32,7 +32,7 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
-def test_bad_manifest_stays_an_error_if_an_unrendered_chart_or_resource_set_might_deploy_it(
+def test_invalid_manifest_is_an_error_not_a_warning_if_a_chart_or_resource_set_might_deploy_it(
     files: dict[str, str], level: str, tmp_path: Path
 ) -> None:
     found = told(written(tmp_path, files | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}), "strategy")

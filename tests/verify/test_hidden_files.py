@@ -22,7 +22,7 @@ RECURSING = application(more="    directory: {recurse: true}\n")
         (flux("lab", "lab"), ".github", False),
     ],
 )
-def test_hidden_folder_is_verified_only_if_argo_cd_or_flux_would_apply_it(
+def test_folder_whose_name_starts_with_a_dot_is_verified_only_if_argo_cd_or_flux_would_apply_it(
     by: str, folder: str, applied: bool, tmp_path: Path
 ) -> None:
     written(tmp_path, {"by.yaml": by, "lab/a.yaml": MAP, f"lab/{folder}/all.yaml": SURGING})
@@ -55,7 +55,7 @@ def test_immutable_field_change_is_detected_in_a_hidden_folder_that_argo_cd_appl
         ("Cluster", "postgresql.cnpg.io/v1", False),
     ],
 )
-def test_misspelt_api_version_is_distinguished_from_another_projects_group(
+def test_verify_reports_a_misspelt_api_version_but_not_a_similar_api_group_of_another_project(
     kind: str, version: str, slip: bool, tmp_path: Path
 ) -> None:
     written(tmp_path, {"a.yaml": MAP.replace("v1", version).replace("ConfigMap", kind)})

@@ -40,7 +40,7 @@ def test_last_matching_sourceignore_pattern_decides(
     assert "".join(each.name for each in found.objects) == applied
 
 
-def test_patched_ignore_field_of_a_git_repository_applies_only_if_no_other_cluster_defines_that_source(
+def test_patch_to_a_flux_sources_ignore_list_is_disregarded_if_another_cluster_defines_the_same_source(
     tmp_path: Path,
 ) -> None:
     source = repository("flux-system", REPOSITORY)

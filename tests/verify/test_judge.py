@@ -28,7 +28,7 @@ def test_unreadable_file_is_an_error_only_if_it_may_be_applied(
     assert len([each for each in report(tmp_path).findings if each.rule == "not-yaml"]) == 1
 
 
-def test_mistake_in_a_kustomize_base_is_reported_once_as_an_error_even_if_an_unused_overlay_shares_it(
+def test_mistake_in_a_kustomize_base_that_two_overlays_share_is_reported_only_once(
     tmp_path: Path,
 ) -> None:
     files = {"base/all.yaml": CLUSTER.replace('"0%"', "1"), "base/kustomization.yaml": "resources: [all.yaml]\n"}

@@ -47,7 +47,7 @@ def test_labels_and_annotations_are_read_with_their_lines() -> None:
     assert item.place("metadata", "annotations", "c") == Place("w.yaml", 6)
 
 
-def test_renamed_object_keeps_its_previous_names() -> None:
+def test_renamed_manifest_object_records_the_names_that_it_had_before() -> None:
     names = (
         an_object(TEXT.replace("name: w", "name: x")).root,
         an_object(TEXT.replace("name: w", "name: y\n  namespace: lab")).root,

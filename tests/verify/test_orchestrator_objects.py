@@ -26,7 +26,7 @@ RUN = "'{{ workflow.parameters.clusterNamespace }}/{{ workflow.parameters.cluste
     ],
     ids=["spaces", "one-of-two", "shared", "without-namespace-of-the-cluster", "in-the-namespace-of-the-run"],
 )
-def test_workflow_mutex_must_be_specific_to_each_cluster(
+def test_verify_reports_an_error_if_the_workflow_mutex_is_shared_between_clusters(
     mutexes: str, expected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
     assert told(written(tmp_path, {"argo.yaml": OURS.replace(MUTEX, mutexes)}), "lock") == expected
@@ -71,7 +71,7 @@ EVENT = "    tcp-upsert: "
         ("capi-rollout", "backup", 0),
     ],
 )
-def test_machine_deployment_events_are_an_error_only_if_they_trigger_the_rollout_workflow(
+def test_verify_rejects_a_sensor_that_starts_the_rollout_workflow_on_machine_deployment_events(
     source: str, sensor: str, expected: int, tmp_path: Path
 ) -> None:
     text = OURS.replace(EVENT, f"    workers: {MACHINES}\n{EVENT}").replace(

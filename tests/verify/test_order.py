@@ -70,14 +70,14 @@ def test_control_plane_sync_wave_is_compared_only_with_pools_of_the_same_applica
     assert ruled(tmp_path, files, order) == []
 
 
-def test_sync_wave_of_a_pool_without_cluster_name_is_still_compared_with_the_control_planes(tmp_path: Path) -> None:
+def test_verify_checks_the_sync_wave_order_even_if_the_worker_pool_has_no_cluster_name(tmp_path: Path) -> None:
     text = waves('"-2"', '"1"', '"0"').replace("\n  clusterName: homelab\n", "\n")
     assert [each.object for each in ruled(tmp_path, {"x.yaml": text}, order)] == [
         "TalosControlPlane default/homelab-cp"
     ] * 2
 
 
-def test_pool_gets_one_sync_order_finding_if_its_config_template_is_deployed_only_to_two_other_clusters(
+def test_config_template_that_is_deployed_only_to_other_clusters_causes_exactly_one_sync_wave_finding(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate is deployed to two other clusters, but not to the cluster that gets the pool."""

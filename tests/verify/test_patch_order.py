@@ -79,7 +79,7 @@ def test_rejected_talos_patch_is_reported_on_the_object_that_contains_it(
 
 
 @pytest.mark.parametrize(("labels", "level"), [({"pool": "new"}, "error"), ({"pool": "old"}, None), ({}, "warning")])
-def test_sidero_server_patches_are_validated_against_the_pools_whose_server_class_selects_it(
+def test_patches_of_a_sidero_server_are_validated_only_for_pools_that_could_use_that_server(
     labels: Spec, level: str | None, tmp_path: Path
 ) -> None:
     pools = [*pool("old", {"talosVersion": "v1.11"}, JSON6902), *pool("new", {"talosVersion": "v1.12"}, {})]
@@ -90,7 +90,9 @@ def test_sidero_server_patches_are_validated_against_the_pools_whose_server_clas
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("kind", ["ServerClass", "Server"])
-def test_plan_rejects_talos_upgrade_incompatible_with_patches_in_another_application(kind: str, tmp_path: Path) -> None:
+def test_plan_rejects_a_talos_upgrade_that_is_incompatible_with_the_config_patches_of_a_sidero_server(
+    kind: str, tmp_path: Path
+) -> None:
     old = CLUSTER.replace("v1.36.1", "v1.34.1").replace("talosVersion: v1.13", "talosVersion: v1.11")
     files = {
         "lab/all.yaml": old,

@@ -63,7 +63,9 @@ def test_json_patch_operation_gives_the_same_result_as_kustomize(
         ({"op": "test", "path": "", "value": DOCUMENT}, "test of '' fails"),
     ],
 )
-def test_invalid_json_patch_operation_is_rejected(operation: dict[str, Any], why: str) -> None:
+def test_invalid_json_patch_operation_raises_an_error_that_says_what_is_wrong(
+    operation: dict[str, Any], why: str
+) -> None:
     with pytest.raises(NoFit, match=why):
         operated(written(DOCUMENT, HERE), written([operation], THERE))
 
@@ -184,7 +186,9 @@ def test_patch_target_selects_by_kind_name_namespace_and_selectors(target: dict[
 
 
 @pytest.mark.parametrize(("namespace", "meant"), [("", True), ("default", False), ("_non_namespaceable_", True)])
-def test_cluster_scoped_object_does_not_match_the_default_namespace(namespace: str, meant: bool) -> None:
+def test_patch_that_targets_the_default_namespace_does_not_select_a_cluster_scoped_object(
+    namespace: str, meant: bool
+) -> None:
     """kustomize gives such objects the placeholder namespace `_non_namespaceable_`, which patterns can match."""
     role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": "r"}}
     assert selects(written({"namespace": namespace}, THERE), Object(written(role, HERE))) is meant
@@ -200,6 +204,8 @@ def test_cluster_scoped_object_does_not_match_the_default_namespace(namespace: s
         ({"labelSelector": "a b"}, "selector 'a b' is not valid"),
     ],
 )
-def test_target_with_invalid_or_unsafe_regex_or_selector_is_rejected(target: dict[str, str], why: str) -> None:
+def test_patch_target_with_an_invalid_selector_or_an_invalid_or_unsafe_regex_raises_an_error(
+    target: dict[str, str], why: str
+) -> None:
     with pytest.raises(NoFit, match=why):
         selects(written(target, THERE), ITEM)

@@ -29,7 +29,7 @@ def test_repository_path_resolves_when_verifying_root_subfolder_or_parent(tmp_pa
     assert Places(f"{top}/clusters/a", paths, None, ()).path_of(paths[0], "./clusters/a/x*") == "clusters/a/x.yaml"
 
 
-def test_folder_is_found_by_the_end_of_its_path_if_only_one_folder_matches(tmp_path: Path) -> None:
+def test_repository_path_resolves_to_a_local_folder_by_suffix_if_exactly_one_folder_matches(tmp_path: Path) -> None:
     """Suffix matching is needed because the verified folder may be a partial copy of the repository, or be nested
     deeper.
     """
@@ -48,7 +48,7 @@ def test_folder_is_resolved_through_a_symlink(tmp_path: Path) -> None:
     assert Places(str(tmp_path), [f"{tmp_path}/real/x.yaml"], None, ()).find("lab") == f"{tmp_path}/real"
 
 
-def test_file_path_resolves_only_if_its_folder_exists_in_the_verified_repository(tmp_path: Path) -> None:
+def test_repository_relative_file_path_resolves_to_none_if_its_folder_does_not_exist(tmp_path: Path) -> None:
     places = Places(str(tmp_path), [f"{tmp_path}/values/x.yaml"], str(tmp_path), ())
     assert places.file("./values/any.yaml") == f"{tmp_path}/values/any.yaml"
     assert places.file("top.yaml") == f"{tmp_path}/top.yaml"

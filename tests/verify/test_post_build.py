@@ -36,7 +36,7 @@ def test_objects_are_validated_after_variable_substitution(
     assert said(written(tmp_path, files | {"flux.yaml": flux("x", "lab", f", postBuild: {post_build}")})) == expected
 
 
-def test_substitute_values_are_read_as_unmodified_strings() -> None:
+def test_flux_post_build_variables_are_parsed_as_literal_strings() -> None:
     (node,) = documents(flux("x", "lab", ", postBuild: {substitute: {A: MiXed, B: true, C: null, D: ''}}"), "f")
     assert Variables(node).values == {"A": "MiXed", "B": "true", "C": "", "D": ""}
 
@@ -162,7 +162,7 @@ def test_inline_substitute_overrides_substitute_from() -> None:
     ],
 )
 @pytest.mark.parametrize(("path", "level"), [("lab", "error"), ("boards", "warning")])
-def test_unset_variable_without_default_is_a_build_finding(
+def test_verify_reports_a_flux_variable_that_is_unset_and_has_no_default(
     value: str, source: str, unset: bool, path: str, level: str, tmp_path: Path
 ) -> None:
     """An unset variable is an error only if it blocks applying Cluster API or orchestrator objects, else a warning."""

@@ -54,7 +54,7 @@ def test_arbitrary_file_content_does_not_crash_verify(name: str, content: bytes,
         'configMapGenerator: [{name: x, files: ["a\\0b"]}]\n',
     ],
 )
-def test_path_with_nul_character_is_a_build_finding(text: str, tmp_path: Path) -> None:
+def test_nul_character_in_a_kustomization_path_is_reported_as_a_build_error(text: str, tmp_path: Path) -> None:
     """A NUL in a path must give a finding and not a crash, although the operating system and Python reject it."""
     (tmp_path / "kustomization.yaml").write_text(text)
     (found,) = judge(str(tmp_path)).findings
@@ -87,7 +87,7 @@ def test_json_manifests_are_read_and_other_json_files_are_skipped(text: str, tmp
         ("a: 1\na: 2\n", "error"),
     ],
 )
-def test_unrendered_template_is_a_warning_unless_a_kustomization_lists_it(
+def test_template_file_that_is_not_valid_yaml_is_a_warning_but_an_error_if_a_kustomization_lists_it(
     text: str, level: str, tmp_path: Path
 ) -> None:
     """Unrendered Ansible, helmfile or clusterctl templates are tolerated, but kustomize fails if it has to read one."""

@@ -77,7 +77,7 @@ def test_chart_finding_is_reported_at_its_template_file(program: Callable[[str],
     assert [(each.place.path.removeprefix(f"{tmp_path}/"), each.place.line) for each in found] == [(TEMPLATE, 1)]
 
 
-def test_chart_that_fails_to_render_is_a_build_error_only_if_applied(
+def test_helm_chart_that_fails_to_render_is_an_error_if_it_is_deployed_and_otherwise_a_warning(
     program: Callable[[str], str], tmp_path: Path
 ) -> None:
     """A chart that nothing deploys gets only a warning, because its missing values may be supplied elsewhere."""

@@ -87,7 +87,7 @@ def test_github_action_compares_with_the_since_branch_and_fails_if_that_branch_i
     assert (result.exit_code, "::error title=since::" in result.stdout) == (2, True)
 
 
-def test_action_passes_exclude_format_and_output_inputs(
+def test_github_action_passes_its_exclude_format_and_output_inputs_to_verify(
     tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(written(tmp_path, KUSTOMIZED | {"my samples/bad.yaml": BAD, "old/bad.yaml": BAD}))
@@ -127,7 +127,7 @@ def test_action_never_imports_python_modules_from_the_checkout() -> None:
     assert set(re.findall(r'(?:python|"\$PYTHON") (-\S+)', scripts)) == {"-P"}
 
 
-def test_action_does_not_modify_the_jobs_python_environment() -> None:
+def test_github_action_does_not_modify_the_python_environment_of_the_ci_job() -> None:
     setup, install, verify = ACTION["runs"]["steps"]
     assert setup["with"]["update-environment"] is False
     assert '--target "$TARGET"' in install["run"]
@@ -143,7 +143,7 @@ def test_documented_github_workflows_grant_contents_read_so_private_repositories
 
 
 @pytest.mark.thorough
-def test_action_does_not_run_packages_planted_in_the_verified_tree(tmp_path: Path) -> None:
+def test_github_action_does_not_import_python_packages_from_the_repository_that_it_verifies(tmp_path: Path) -> None:
     """A pull request may contain packages named `workflows` or `guards`, which the GitHub Action must not import.
 
     Hera is made unavailable too, because the pre-commit hook uses the same command and does not install it.

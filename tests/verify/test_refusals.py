@@ -31,7 +31,9 @@ CASES: dict[str, tuple[str, dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_build_that_kustomize_rejects_is_an_error(case: str, tmp_path: Path) -> None:
+def test_verify_reports_an_error_for_a_kustomization_that_kustomize_would_refuse_to_build(
+    case: str, tmp_path: Path
+) -> None:
     text, more, said = CASES[case]
     files = KUSTOMIZED | {"lab/kustomization.yaml": text} | {f"lab/{path}": content for path, content in more.items()}
     found = [each for each in report(written(tmp_path, files)).findings if each.rule == "build"]

@@ -120,7 +120,9 @@ def test_helm_release_post_renderers_and_destination_are_applied(helm: Path, tmp
         ("chartRef: {kind: OCIRepository, name: podinfo}", "chart podinfo"),
     ],
 )
-def test_external_chart_is_noted_and_not_rendered(spec: str, what: str, helm: Path, tmp_path: Path) -> None:
+def test_helm_chart_from_outside_the_repository_is_recorded_as_external_and_not_rendered(
+    spec: str, what: str, helm: Path, tmp_path: Path
+) -> None:
     sources = repository("other", "https://example.org/x") + repository("flux-system", REPOSITORY)
     tree = released(tmp_path, spec, helm, sources, "''")
     assert [(each.builds, str(each.by)) for each in made(tree)] == [([], "HelmRelease lab")]

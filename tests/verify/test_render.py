@@ -23,7 +23,7 @@ def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(co
     assert warning(*about, **command) == replace(finding(*about, **command), level=Level.WARNING)
 
 
-def test_suggested_command_defaults_to_opening_the_file_at_the_line() -> None:
+def test_finding_without_its_own_fix_command_suggests_opening_the_file_at_its_line_in_an_editor() -> None:
     found = finding("lock", "Sensor s", Place("-x.yaml", 3), "takes no lock")
     assert found == Finding("lock", Level.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml")
     assert finding("lock", "Sensor s", found.place, "", next="kubectl get sensor").next == "kubectl get sensor"

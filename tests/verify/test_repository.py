@@ -42,7 +42,7 @@ def tree(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.thorough
-def test_commit_is_listed_and_read_like_its_working_tree(
+def test_files_of_a_git_commit_can_be_listed_and_read_like_files_in_the_working_tree(
     opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The files of a commit include those of submodules. Hidden folders are skipped unless they are listed directly."""
@@ -92,7 +92,9 @@ def test_repository_holds_every_file_that_git_does_not_ignore(
     assert not opened(tree.parent / "vendored").has_new()
 
 
-def test_remotes_are_returned_as_urls(opened: Opened, tmp_path: Path) -> None:
+def test_git_remotes_of_the_repository_are_listed_by_url_and_one_without_a_url_is_skipped(
+    opened: Opened, tmp_path: Path
+) -> None:
     committed(written(tmp_path, {"x": ""}))
     git(tmp_path, "remote", "add", "lab", "https://git.example.org/lab.git")
     git(tmp_path, "config", "remote.none.fetch", "+refs/*:refs/*")  # it has no address

@@ -103,14 +103,14 @@ TREES: dict[str, tuple[dict[str, str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_nested_application_or_kustomization_is_listed_once_for_each_way_in_which_it_is_deployed(
+def test_verify_follows_nested_applications_and_kustomizations_and_lists_each_once_per_deployment_path(
     case: str, tmp_path: Path
 ) -> None:
     files, expected = TREES[case]
     assert found(loaded(tmp_path, files | {"lab/a.yaml": THING}), tmp_path) == expected
 
 
-def test_external_chart_shared_by_two_clusters_is_noted_once(tmp_path: Path) -> None:
+def test_external_helm_chart_that_two_clusters_share_is_listed_only_once_as_unverified(tmp_path: Path) -> None:
     files = {"base/x.yaml": application("x", "chart: c") + application("y", "chart: c")}
     files["base/kustomization.yaml"] = "resources: [x.yaml]\n"
     files |= {f"clusters/{each}/kustomization.yaml": "resources: [../../base]\n" for each in "ab"}
@@ -119,7 +119,9 @@ def test_external_chart_shared_by_two_clusters_is_noted_once(tmp_path: Path) -> 
     assert len(made(tree)) == 4
 
 
-def test_tree_can_be_loaded_from_the_current_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_repository_loaded_from_the_current_directory_has_relative_file_paths(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """When the tree is loaded from `.`, all its file paths are relative to the current directory."""
     files = {"a.yaml": THING, "lab/b.yaml": THING.replace("x}", "b}")}
     by = application("x", "path: .", "    directory: {recurse: true}\n") + application("y") + flux("z", "./")
@@ -150,7 +152,7 @@ NAMING = {
 
 
 @pytest.mark.parametrize("case", NAMING)
-def test_unknown_repo_url_is_assumed_to_be_a_mirror_of_this_repo_unless_a_manifest_uses_the_real_url(
+def test_unknown_repo_url_is_taken_to_mean_this_repository_unless_a_manifest_uses_the_git_remote_url(
     case: str, tmp_path: Path
 ) -> None:
     """If no manifest uses the git remote's URL, an unknown URL may be a mirror or proxy of this repository."""
@@ -201,7 +203,9 @@ def test_substitute_from_prefers_the_config_map_that_is_built_together_with_the_
     assert values == {"a": "a", "b": "b"}
 
 
-def test_number_of_applications_and_kustomizations_is_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_loading_a_repository_with_too_many_applications_or_kustomizations_raises_an_error(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(arrivals, "MOST", 2)
     assert len(made(loaded(tmp_path, {"a.yaml": flux("a", "./lab") + flux("b", "./lab"), "lab/a.yaml": THING}))) == 2
     with pytest.raises(TooMany, match=r"^2 Applications, Kustomizations and HelmReleases$"):

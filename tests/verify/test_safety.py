@@ -36,7 +36,7 @@ def test_yaml_alias_bomb_is_rejected() -> None:
 @pytest.mark.parametrize(
     "text", ["[" * 200_000, "{a: " * 200_000, "- " * 200_000, "\n".join(" " * i + "a:" for i in range(990))]
 )
-def test_extreme_nesting_is_an_error_and_no_crash(text: str, tmp_path: Path) -> None:
+def test_verify_reports_extremely_deep_yaml_nesting_as_an_error_instead_of_crashing(text: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, {"x.yaml": text})) == {("not-yaml", "error")}
 
 
@@ -144,7 +144,9 @@ def test_name_that_is_unsafe_in_a_shell_command_is_replaced_by_a_placeholder(tex
 
 
 @pytest.mark.parametrize("pattern", ["(a+)+b", "(a|aa)*b", "a*a*a*a*a*b", r"(a)\1"])
-def test_target_regex_with_catastrophic_backtracking_is_rejected(pattern: str, tmp_path: Path) -> None:
+def test_verify_reports_a_build_error_for_a_patch_target_regex_with_catastrophic_backtracking(
+    pattern: str, tmp_path: Path
+) -> None:
     name = "a" * 60
     item = f"apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {{name: {name}}}\n"
     patch = f"patches: [{{target: {{name: {pattern!r}}}, patch: '[]'}}]\n"

@@ -35,7 +35,9 @@ def lines_executed(folder: Path) -> int:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_executed_lines_grow_linearly_with_tree_size(layout: Callable[[int], Files], tmp_path: Path) -> None:
+def test_number_of_python_lines_that_verify_executes_grows_linearly_with_repository_size(
+    layout: Callable[[int], Files], tmp_path: Path
+) -> None:
     folders = [written(tmp_path / str(steps), layout(steps * STEP)) for steps in (1, 2, 3)]
     report(folders[-1])  # fills the caches
     small, medium, large = map(lines_executed, folders)

@@ -87,7 +87,7 @@ Told = tuple[str, str, str, str]
         (READ | {"lab/file": "A=\n"}, []),
     ],
 )  # fmt: skip
-def test_secret_that_would_not_be_decrypted_is_reported(
+def test_verify_reports_an_encrypted_secret_that_argo_cd_or_flux_would_apply_without_decrypting_it(
     files: dict[str, str], expected: list[Told], tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, files, build)

@@ -28,7 +28,9 @@ WAYS: dict[str, tuple[str, dict[str, str]]] = {
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_plaintext_secret_is_found_in_every_form_without_printing_its_value(way: str, tmp_path: Path) -> None:
+def test_verify_finds_a_plaintext_secret_however_kustomize_produces_it_and_never_prints_its_value(
+    way: str, tmp_path: Path
+) -> None:
     text, more = WAYS[way]
     files = {f"s/{path}": content for path, content in more.items()} | {"s/kustomization.yaml": f"{text}\n"}
     found = [each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "plaintext-secret"]
@@ -36,7 +38,7 @@ def test_plaintext_secret_is_found_in_every_form_without_printing_its_value(way:
     assert not any("hunter2" in str(each) for each in found)
 
 
-def test_suggested_sops_command_encrypts_only_data_or_edits_an_encrypted_file(tmp_path: Path) -> None:
+def test_verify_suggests_a_sops_command_that_encrypts_only_the_data_of_a_plaintext_secret(tmp_path: Path) -> None:
     """The suggested sops command encrypts only the data, so that the Secret's kind and name stay readable.
 
     A plaintext value in an already encrypted file must be removed and added again through sops.
@@ -96,7 +98,7 @@ OF_ARGO_CD = "options: {labels: {argocd.argoproj.io/secret-type: cluster}}"
         ("""literals: ['config={"tlsClientConfig": {"keyData": "x"}}'], """ + OF_ARGO_CD, "", True),
     ],
 )
-def test_secret_generator_values_are_parsed_as_kustomize_reads_them(
+def test_plaintext_secret_is_detected_in_the_files_envs_and_literals_of_a_kustomize_secret_generator(
     entry: str, text: str, secret: bool, tmp_path: Path
 ) -> None:
     """A base64 secret that ends with `=` must not be mistaken for a variable with an empty value."""

@@ -94,7 +94,7 @@ data:
 
 
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
-def test_literals_in_a_chart_template_keep_their_values_and_lines(line_end: str) -> None:
+def test_secret_in_a_helm_template_is_parsed_with_its_hard_coded_values_and_correct_line_numbers(line_end: str) -> None:
     (secret,) = secrets_in(THIRD.replace("\n", line_end), "a.yaml")
     assert secret.root.plain()["metadata"]["labels"] == {"tier": None, "team": "ops"}
     assert secret.root.plain()["data"] == {"password": "hunter2"}

@@ -78,7 +78,7 @@ def test_unreadable_settings_file_exits_2(tmp_path: Path, monkeypatch: pytest.Mo
     assert (result.exit_code, f"{FILE}: a broken symlink. Next: " in result.stderr) == (2, True)
 
 
-def test_file_arguments_are_validated_in_context_and_only_their_findings_are_shown(
+def test_verify_with_file_arguments_reads_the_whole_tree_but_shows_only_the_findings_in_those_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, "other/x.yaml": "a: 1\na: 2\n"})
@@ -98,7 +98,9 @@ def test_verify_exits_2_if_none_of_its_file_arguments_is_a_manifest(
     assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (0, True)
 
 
-def test_excluded_file_as_argument_exits_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_0_if_its_argument_is_a_file_that_the_settings_exclude(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Passing an excluded file is not an error, because pre-commit may do so."""
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, FILE: "exclude: [samples]\n"})
     assert run(tmp_path, monkeypatch, "samples/cluster.yaml").exit_code == 0
@@ -122,7 +124,7 @@ def test_excluding_every_file_exits_2(tmp_path: Path, monkeypatch: pytest.Monkey
         (["gone.yaml"], "gone.yaml: no such file or folder"),
     ],
 )
-def test_several_folders_or_outside_or_missing_file_arguments_exit_2(
+def test_verify_exits_2_if_given_two_folders_a_missing_file_or_a_file_outside_the_verified_folder(
     arguments: list[str], said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written(tmp_path, {"x.yaml": "a: 1\n"})

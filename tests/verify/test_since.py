@@ -41,7 +41,9 @@ def test_commit_missing_from_shallow_clone_suggests_unshallow(tmp_path: Path, mo
     assert run(tmp_path / "clone", monkeypatch, "--since", first).exit_code == 0
 
 
-def test_tree_without_git_exits_2_only_if_since_is_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_outside_a_git_repository_exits_2_only_if_the_since_flag_is_given(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     written(tmp_path, KUSTOMIZED)
     assert run(tmp_path, monkeypatch).exit_code == 0
     assert run(tmp_path, monkeypatch, "--since", "HEAD").exit_code == 2

@@ -87,7 +87,9 @@ def test_top_level_applications_in_one_file_are_assumed_to_target_the_same_clust
     assert twice(written(tmp_path / "listed", files | roots("argo") | listed))
 
 
-def test_applications_with_the_same_parent_application_are_assumed_to_target_the_same_cluster(tmp_path: Path) -> None:
+def test_verify_reports_duplicate_objects_if_two_applications_with_the_same_parent_both_apply_them(
+    tmp_path: Path,
+) -> None:
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES} | {"root.yaml": application("root", "path: roots")}
     assert twice(written(tmp_path, files | roots("argo")))
 
@@ -114,7 +116,9 @@ def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -
     assert not twice(tmp_path), "it may be a third cluster"
 
 
-def test_suspended_flux_kustomization_is_not_taken_as_evidence_of_a_second_management_cluster(tmp_path: Path) -> None:
+def test_verify_assumes_one_management_cluster_if_one_of_two_top_level_kustomizations_is_suspended(
+    tmp_path: Path,
+) -> None:
     """A suspended Flux Kustomization is assumed to be superseded by the one beside it, in the same cluster."""
     files = {f"clusters/{side}/all.yaml": CLUSTER for side in SIDES}
     by = {

@@ -110,7 +110,9 @@ def test_kustomization_files_of_a_folder_are_found_under_every_valid_name(
     assert (first and first.plain()) == next(iter(found.values()), None)
 
 
-def test_manifests_include_yaml_and_manifest_like_json_but_never_jsonnet(tmp_path: Path) -> None:
+def test_yaml_files_and_json_files_with_kubernetes_objects_count_as_manifests_but_jsonnet_does_not(
+    tmp_path: Path,
+) -> None:
     files = {"a.yaml": "a: 1", "b.json": MANIFEST, "package.json": "{}", "c.jsonnet": MANIFEST}
     paths = [str(written(tmp_path, files) / name) for name in files]
     assert Sources(Worktree()).manifests(paths) == paths[:2]

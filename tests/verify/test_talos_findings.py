@@ -35,7 +35,7 @@ def test_invalid_talos_version_is_reported_at_its_line(tmp_path: Path) -> None:
     assert found.text == "talosVersion is 'latest', expected one like v1.13"
 
 
-def test_talos_version_mismatch_is_reported_once_even_if_two_clusters_have_the_pools_config_template(
+def test_talos_version_mismatch_is_reported_once_even_if_the_config_template_exists_in_two_clusters(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate exists only in two other clusters, which must not cause the same finding twice."""

@@ -200,7 +200,7 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_patch_converts_numbers_to_strings_in_annotations_always_and_in_labels_only_with_a_target(
+def test_numeric_annotation_in_a_patch_becomes_a_string_but_a_label_does_only_if_the_patch_has_a_target(
     target: Any, labels: Any
 ) -> None:
     patch = entry(
@@ -223,7 +223,7 @@ def test_patch_is_rejected_as_ambiguous_if_two_objects_had_its_target_name_befor
     assert [each.plain.get("a") for each in found] == [None, 1]
 
 
-def test_transformers_keep_the_locations_of_existing_metadata() -> None:
+def test_name_and_label_transformers_keep_the_source_file_and_line_of_existing_metadata() -> None:
     (document,) = documents("kind: Pool\nmetadata:\n  name: x\n  labels: {a: b}\n", "x.yaml")
     found = transforms.with_pairs(transforms.renamed(Object(document), "a-", ""), "labels", entry({"c": "d"}).entries())
     paths = (("metadata",), ("metadata", "name"), ("metadata", "labels"), ("metadata", "labels", "c"))

@@ -85,7 +85,7 @@ def test_every_folder_counts_as_deployed_if_no_application_deploys_cluster_api_o
     assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
-def test_if_an_application_deploys_cluster_api_objects_then_unreferenced_folders_count_as_not_deployed(
+def test_folder_that_no_application_refers_to_counts_as_undeployed_if_an_application_deploys_a_cluster(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     """The folder that holds the top-level Application still counts as deployed, because it is bootstrapped manually."""
@@ -152,7 +152,7 @@ def test_folders_above_lists_parents_up_to_the_top_of_the_tree(path: str, top: s
     assert list(islice(folders_above(path, top), 9)) == folders
 
 
-def test_argo_cd_setting_is_found_at_any_depth_in_any_yaml_document() -> None:
+def test_search_for_an_argo_cd_config_key_finds_it_at_any_depth_in_every_yaml_document_of_a_file() -> None:
     text = "configs: {cm: {a: 1}}\n---\n- patch: [{a: 2}]\n- a: {a: 3}\n---\nb: a\n"
     found = [each.plain() for each in settings_of(list(documents(text, "values.yaml")), "a")]
     assert found == [1, 2, {"a": 3}, 3]

@@ -23,7 +23,7 @@ OTHER = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {0}, namespace
     ],
     ids=["somebody's", "the-orchestrator's", "a-cluster", "there-already"],
 )
-def test_namespace_overridden_by_kustomize_is_an_error_only_for_cluster_api_and_orchestrator_objects(
+def test_verify_rejects_a_kustomize_namespace_override_only_for_cluster_api_objects_and_this_tools_own(
     item: str, expected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = {"x/kustomization.yaml": "resources: [x.yaml]\nnamespace: b\n", "x/x.yaml": item}

@@ -48,7 +48,7 @@ def test_standard_tag_sets_the_type_and_unknown_tag_gives_a_string(text: str, va
 @pytest.mark.parametrize(
     ("text", "kind"), [("yes", "int"), ("1.5", "int"), ("yes", "float"), ("1", "bool"), ("''", "bool"), ("0", "null")]
 )
-def test_value_that_does_not_match_its_tag_is_rejected(text: str, kind: str) -> None:
+def test_yaml_parser_reports_an_error_for_a_value_that_does_not_match_its_type_tag(text: str, kind: str) -> None:
     assert refused(f"a: 1\nb: !!{kind} {text}") == (2, f"{text.strip(chr(39))!r} is not a valid {kind}")
 
 
@@ -128,7 +128,9 @@ def test_yaml_aliases_count_with_their_expanded_size_towards_the_total_size_limi
 
 
 @pytest.mark.parametrize(("text", "values"), [("a: 1", 2), ("&x a: 1\nb: *x", 3), ("a: &x [k]\nb: &y k\n*y : 1", 6)])
-def test_value_limit_counts_alias_targets_but_not_plain_keys(text: str, values: int) -> None:
+def test_limit_on_the_number_of_yaml_values_counts_expanded_aliases_but_not_plain_mapping_keys(
+    text: str, values: int
+) -> None:
     budget = Budget()
     assert len(list(documents(text, "f", budget=budget))) == 1
     assert budget.left == reading.VALUES - values

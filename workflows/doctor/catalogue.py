@@ -1,4 +1,7 @@
-"""All checks. The command and the table in docs/cli.md are generated from this list."""
+"""The list of all `doctor` checks.
+
+The `doctor` command runs them, and the table in docs/cli.md is generated from the list.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

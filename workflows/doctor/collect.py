@@ -184,9 +184,9 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
 
 
 def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
-    """Return the kind and name of each Argo Events Sensor and EventSource that should exist.
+    """Return the kind and name of each Argo Events Sensor and EventSource that `doctor` expects to find in the cluster.
 
-    The default Sensor and EventSource names are always included, even if `export` generates neither.
+    The list always includes one Sensor and one EventSource with the default name, even if `export` generates neither.
     """
     found = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in found]

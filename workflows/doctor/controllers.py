@@ -35,7 +35,11 @@ class Controller:
         return _variable(self.deployment, container_of(self.deployment, IMAGE) or {}, name)
 
     def setting(self, name: str) -> object:
-        """Return one top-level setting, or None. The Helm chart writes them all under the single key `config`."""
+        """Return one top-level setting from the Argo controller's ConfigMap, or None.
+
+        A setting can be its own key in the ConfigMap. Argo's Helm chart instead nests all settings under the single key
+        `config`.
+        """
         data = strings(self.config_map, "data")
         if "config" not in data:
             return next((self._parsed(value) for key, value in data.items() if key.lower() == name.lower()), None)

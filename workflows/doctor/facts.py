@@ -42,8 +42,9 @@ class Facts:
     denied: Mapping[str, list[str] | KubeError]
     """The required RBAC permissions that each ServiceAccount lacks, keyed by its name."""
     proofs: Mapping[tuple[str, str], Proof | KubeError]
-    """The result of a dry-run test of the admission gate for each Cluster in enforce mode, keyed by
-    (namespace, name).
+    """For each Cluster in enforce mode, the result of testing whether its admission policy is active.
+
+    The test sends a dry-run write that an active policy rejects. Keyed by (namespace, name).
     """
 
     @property

@@ -50,7 +50,7 @@ name, such as `kustomization.yml`.
 
 
 class HandWritten(Exception):
-    """A file that the export would write already exists and was not generated. Nothing was written."""
+    """Raised if `capi-rollout export` would overwrite a file that it did not generate. No file has been written."""
 
     def __init__(self, path: PurePosixPath) -> None:
         super().__init__(
@@ -89,14 +89,20 @@ class OtherImage(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Todo:
-    """The entries that the user must add to or remove from their own kustomization, by kustomize key."""
+    """The edits that the user must make to a kustomization that they maintain by hand: entries to add and entries to
+    remove.
+
+    The entries are grouped by field, such as `resources`.
+    """
 
     path: PurePosixPath
     add: Manifest
     remove: Manifest
 
     def text(self) -> str:
-        """Return the edits as a message with the file's path and the YAML lines."""
+        """Return a message that lists, as YAML, the entries that the user must add to or remove from this
+        kustomization.
+        """
         parts = [f"{self.path} is yours and lacks:\n{yamls.dump(self.add)}"] if self.add else []
         if self.remove:
             parts.append(f"{self.path} is yours and names files that are not there:\n{yamls.dump(self.remove)}")

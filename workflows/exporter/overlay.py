@@ -49,7 +49,10 @@ GENERATED = ("capi-rollout", "argo-cd")
 
 
 def rendered(site: Site) -> dict[PurePosixPath, str]:
-    """The generated files: path relative to the repository -> text. Raises SiteError if an object is too large."""
+    """Return the text of every file that `export` writes, keyed by its path in the repository.
+
+    Raises SiteError if a generated Kubernetes object is too large.
+    """
     files = {ROOT / path: documents for path, documents in _files(site)}
     if site.bundle:
         files[BUNDLE / KUSTOMIZATION] = [kustomize.bundle("../management/argo-workflows", "../management/capi-rollout")]
@@ -161,10 +164,10 @@ def _cluster(cluster: Cluster, adapter: Adapter | None) -> Iterator[tuple[str, l
 
 
 def _kustomizations(site: Site, own: Iterable[str]) -> Iterator[tuple[str, Manifest]]:
-    """Yield each overlay folder's name and kustomization.
+    """Yield the name and the kustomization of each exported overlay folder.
 
-    `own` lists the files of the capi-rollout folder. The caller passes them in, because they are slow to build for many
-    clusters.
+    `own` lists the files of the capi-rollout folder. It is an argument because generating those files again would be
+    slow for many clusters.
     """
     templates = (TEMPLATE_FILE, BACKSTOP_TEMPLATE_FILE) if site.backstop else (TEMPLATE_FILE,)
     yield "argo-workflows", kustomize.template_kustomization(site, *templates)

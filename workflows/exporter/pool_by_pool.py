@@ -44,7 +44,9 @@ def patches_in(text: str, pool: str) -> list[str] | None:
 
 
 def _documents(text: str) -> dict[str, str]:
-    """Split an exported file into its YAML documents by pool name, in file order."""
+    """Split an exported file into its YAML documents, and return a mapping from pool name to
+    document, in file order.
+    """
     found = re.split(r"^---\n", text.removeprefix(HEADER), flags=re.MULTILINE) if text != HEADER else []
     return {_pool(yamls.load(document)): document for document in found}
 

@@ -79,7 +79,8 @@ def approve(
 ) -> None:
     """Continue a run that waits for approval, as Resume in the Argo UI does.
 
-    Exits with code 3 if no run waits for approval, if Argo's Suspend is in effect, or if the spec has changed.
+    Exits with code 3 if no run waits for approval, if the Workflow was suspended in Argo (`argo suspend`), or if the
+    cluster's spec has changed since the run asked.
     """
     from guards.shared.text import printable
     from workflows.gate import approval

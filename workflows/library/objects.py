@@ -26,10 +26,10 @@ def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTempl
 
 
 def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate, CronWorkflow]:
-    """Return the WorkflowTemplate and the CronWorkflow of the periodic resync as new Hera objects.
+    """Return the `backstop` job's WorkflowTemplate and CronWorkflow as new Hera objects.
 
-    The resync starts any run whose trigger event was lost. Its ServiceAccount is exported only if `backstop` is true in
-    the config file.
+    This periodic job starts the runs that Argo Events failed to trigger because an event was lost. Its ServiceAccount
+    is exported only if `backstop` is true in the config file.
     """
     site = as_site(site)
     return _load(WorkflowTemplate, backstop.workflow_template(site)), _load(CronWorkflow, backstop.cron_workflow(site))

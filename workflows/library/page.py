@@ -15,7 +15,9 @@ _WIDTH = 100
 
 
 def python_api(page: str) -> str:
-    """Return the page with everything after MARKER regenerated."""
+    """Return the text of docs/python.md with its API reference, the part after the MARKER comment, regenerated from
+    docstrings.
+    """
     package = import_module("workflows")
     public = {name: getattr(package, name) for name in package.__all__}
     public |= {"Site.load": package.Site.load, "Site.with_hooks": package.Site.with_hooks}

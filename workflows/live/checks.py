@@ -38,7 +38,9 @@ class Tried:
 
 
 def secrets_in(cluster: ManagementCluster, run_namespace: str) -> Secrets:
-    """Return a reader of the Secrets that a step pod would have mounted."""
+    """Return a function that reads a Secret's key through the API server, in place of the mounted files that a step pod
+    uses.
+    """
 
     @cache
     def data(secret: str) -> Object:

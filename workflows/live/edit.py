@@ -8,13 +8,19 @@ from guards.kube.errors import Conflict
 from guards.kube.ports import ManagementCluster, Object
 
 TRIES = 5
-"""Number of attempts on conflict. Other writers update the object every few seconds at most."""
+"""The maximum number of attempts to update an object when the API server reports a conflict.
+
+A few are enough, because controllers update an object at most every few seconds.
+"""
 
 
 def edit(
     cluster: ManagementCluster, kind: Kind, namespace: str, name: str, change: Callable[[Object], Object | None]
 ) -> bool:
-    """Apply `change` to the current object and write the result, unless it is None. Return whether it was written."""
+    """Fetch a Kubernetes object, pass it to the function `change`, and write back what that returns.
+
+    Nothing is written if `change` returns None. Return whether the object was written.
+    """
     for attempt in count(1):
         changed = change(cluster.get(kind, namespace, name))
         if changed is None:

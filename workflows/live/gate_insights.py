@@ -1,5 +1,5 @@
-"""The notices that `status` shows in enforce mode: why the gate holds each pool, and the problems that arise while no
-run is active.
+"""The notices that `status` shows in enforce mode: why the gate blocks each pool's rollout, and any problems that arise
+while no run is active.
 """
 
 import re
@@ -31,7 +31,8 @@ _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(rf"(?:(?:kubectl|talosctl) |{OWN_COMMAND})[^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
 """Regex that extracts a suggested kubectl, talosctl or capi-rollout command from a rule's message.
 
-It never matches before a quotation mark, so text quoted from an annotation is not mistaken for a command.
+A command does not match if a quotation mark follows it anywhere in the message. This keeps text that the message quotes
+from an annotation from being mistaken for a command.
 """
 
 
@@ -56,7 +57,8 @@ def gate_health(now: Situation) -> Iterator[Insight]:
 def gate_insights(now: Situation, poll: Poll) -> Iterator[Insight]:
     """Yield the `status` notices that show which pools the gate blocks and why, and which machine is removed next.
 
-    `poll` must have the same scope (control plane, workers or both) as the run that `status` describes.
+    If the run that `status` describes covers only the control plane or only the workers, `poll` must cover the same
+    part.
     """
     yield from _overrides(poll)
     if is_gated(poll.snapshot):
@@ -102,8 +104,8 @@ def _of_finding(finding: Finding) -> Insight:
 def _wrong_strategy(poll: Poll, turn: Turn, finding: Finding) -> Iterator[Insight]:
     """Warn that runs skip a pool because its rollout strategy is unsupported.
 
-    The warning is shown only while other pools still have to roll out. Once they are done, `status` shows this pool's
-    preflight failure in its place.
+    The warning is shown only while other pools still have to roll out. After that, `status` reports the unsupported
+    strategy as a preflight failure.
     """
     if turn.pool in poll.parked:
         impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."

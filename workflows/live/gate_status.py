@@ -62,9 +62,9 @@ class ReplacementStatus(Document):
     available_at: datetime | None
     """When the new machine became available. The soak time and the health checks' `stableFor` periods start then."""
     waiting_for: str
-    """Human-readable reason why the replacement is not finished.
+    """Human-readable reason why the machine replacement is not finished.
 
-    A health check is shown as failing only while a run evaluates it.
+    A failing health check is given as the reason only while a run is active and evaluating that check.
     """
 
 

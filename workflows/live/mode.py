@@ -1,4 +1,7 @@
-"""Detection of whether a Cluster is in enforce mode, and a dry-run test of whether its admission gate is enforcing."""
+"""Detect whether a Cluster is in enforce mode, and whether the gate's admission policy is really active.
+
+The policy is tested by sending a dry-run write that an active policy rejects.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -16,7 +19,10 @@ from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.manifests.applied import applied_values, config_maps_in
 
 PROBES = 3
-"""Maximum number of attempts at the gate's dry-run test, which can conflict with a run's write to the RolloutPermit."""
+"""The maximum number of attempts at the dry-run write that tests whether the admission policy is enforcing.
+
+An attempt can fail with a conflict if a run updates the RolloutPermit at the same time.
+"""
 _APPLIED = {"clusterName", "enforce", "workerOrder", "checks", "canary", "exempt", "controlPlaneProvider", "syncPeriod"}
 _APPLIED |= {"preconditions", "waive"}
 Probe = Callable[[ManagementCluster, Gate], str | None]
@@ -60,10 +66,10 @@ class Mode:
     `applied_to`).
     """
     from_template: bool = False
-    """True if the settings here, such as `checks`, `canary` and `exempt`, were read from the installed
+    """True if this object's settings, such as `checks`, `canary` and `exempt`, were read from the installed
     WorkflowTemplate.
 
-    Only then does `applied_to` copy them into the run parameters that it is given.
+    If False, the method `applied_to` does not copy these settings into the caller's run parameters.
     """
     canary: str = ""
     exempt: tuple[str, ...] = ()

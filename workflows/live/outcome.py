@@ -1,7 +1,7 @@
 """Wait for one Workflow to finish and determine the result of its rollout.
 
-The phase alone proves nothing: Argo marks a Workflow that was terminated while it waited for the lock as Succeeded.
-The result is that of the exit handler, `report`.
+The result comes from the Workflow's exit handler, the `report` step. The Workflow's phase is not reliable: Argo marks a
+Workflow as Succeeded if it is terminated while it waits for the cluster's mutex.
 """
 
 from collections.abc import Callable

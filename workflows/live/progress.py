@@ -92,8 +92,8 @@ class Usual:
     def deleting(self) -> timedelta | None:
         """The estimated time that deleting one machine takes.
 
-        It is the interval between two new machines minus the time that one takes to start. None if either is unknown,
-        or if replacements overlap.
+        It is computed as the time from one machine's creation to the next, minus the time that a new machine needs to
+        become Ready. None if either is unknown, or if replacements overlap.
         """
         turn, starting = self.pace.turn, self.pace.starting
         return turn - starting if turn and starting and turn > starting else None
@@ -180,8 +180,9 @@ def time_left(poll: Poll, usual: Paces) -> Left | None:
 
 
 def _sequential(poll: Poll, found: Mapping[Pool, Left | None]) -> Left | None:
-    """Estimate a gated rollout: the control plane first, then as many MachineDeployments at a time as the budget
-    allows.
+    """Estimate the time left for a rollout in enforce mode.
+
+    The control plane goes first. Then up to `maxConcurrentUnavailable` MachineDeployments roll out in parallel.
     """
     control_plane, workers = timedelta(0), [timedelta(0)] * min(len(found), poll.parameters.max_concurrent_unavailable)
     last = None

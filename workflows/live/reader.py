@@ -1,4 +1,4 @@
-"""Construction of the Reader through which CLI commands poll one cluster's live state."""
+"""Create the object (a Reader) with which CLI commands poll one cluster's live state."""
 
 import sys
 from typing import TYPE_CHECKING

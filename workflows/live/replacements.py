@@ -1,6 +1,6 @@
-"""Reporting of unfinished machine replacements in the CLI.
+"""Report unfinished machine replacements in the CLI.
 
-This code evaluates no health checks, so it relies on a run to determine that a replacement has passed them.
+This module does not evaluate health checks. Only a run can determine that the checks have passed after a replacement.
 """
 
 from collections.abc import Iterator
@@ -23,8 +23,9 @@ from workflows.live.situation import Situation
 def replacements_of(now: Situation) -> tuple[Replacement, ...]:
     """Return the unfinished machine replacements, oldest first.
 
-    They are inferred from the cluster's state. The records stored in the RolloutPermit take precedence if a run is
-    keeping them up to date, or if the CLI could not read the configured soak times and checks.
+    They are inferred from the cluster's state. The replacement records in the RolloutPermit are also used, and take
+    precedence, in two cases: an active run is keeping them up to date, or the CLI could not read the configured soak
+    times and checks.
     """
     found = {each.name: each for each in open_replacements(now.poll)}
     if now.is_supervised or not now.mode.from_template:
@@ -66,7 +67,7 @@ def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
 def holding_back(poll: Poll, turn: Turn) -> Replacement | None:
     """Return the unfinished machine replacement that blocks the pool's next removal, or None.
 
-    The CLI needs this because the reasons for waiting that the run has stored may not mention that replacement.
+    The CLI works this out itself, because the run does not always store that replacement among its reasons for waiting.
     """
     removals = (each for each in turn.allowed if each.loss is not Loss.NOTHING)
     return next((record for each in removals for record in holding(poll, turn.pool, each)), None)

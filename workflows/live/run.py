@@ -91,9 +91,9 @@ class Run:
 
     @property
     def has_pod(self) -> bool:
-        """False if the run is suspended without a pod that monitors the cluster, otherwise True.
+        """Return True unless the run is suspended with no pod left to monitor the cluster.
 
-        Only the WorkflowTemplates of earlier releases suspend a run that way.
+        Only the WorkflowTemplates of earlier releases suspend a run without such a pod.
         """
         return self.suspension is None or self.suspension.watched
 

@@ -28,7 +28,9 @@ from workflows.live.progress import Paces, paces
 from workflows.live.run import Run, read_run
 
 PROOF_LASTS = timedelta(seconds=30)
-"""How long a successful dry-run test of the admission gate is reused before the `watch` command repeats it."""
+"""How long the `watch` command trusts that the gate's admission policy is active before it tests the policy again with
+a dry-run write.
+"""
 
 
 def labels_of(parameters: Parameters) -> str:
@@ -69,16 +71,18 @@ class Situation:
     """The runs that wait behind `run`."""
     mode: Mode = field(default_factory=Mode)
     proof: Proof | None = None
-    """The result of testing the admission gate with a dry-run request. None in watch mode.
+    """The result of testing with a dry-run request whether the gate's admission policy is in effect. None in watch
+    mode.
 
-    If the test shows that the gate does not work, the snapshot also marks the gate as `missing`, so that no rule relies
-    on it.
+    If the policy is not in effect, the snapshot treats the gate as not installed (`missing`), so that no rule relies on
+    it.
     """
 
     @cached_property
     def in_run_scope(self) -> Poll:
-        """This poll, limited to the active run's scope (control plane or workers), because only the pools in that scope
-        get permits.
+        """Return the poll with its `scope` parameter set to that of the active run, such as `workers`.
+
+        This matters because the run grants permits only to the pools in its scope.
         """
         if self.live is None or self.live.scope not in SCOPES:
             return self.poll
@@ -102,9 +106,9 @@ class Situation:
 
 @dataclass
 class Reader:
-    """A repeated poller for the CLI that keeps state between polls, as a run does.
+    """Polls one cluster, its Lease and its runs for the CLI. Like a run, it keeps state from one poll to the next.
 
-    Raises the errors of guards.kube.errors.
+    Its methods raise the errors of guards.kube.errors.
     """
 
     cluster: ManagementCluster
@@ -216,13 +220,14 @@ def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run
 
 
 def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Return the run state with an updated record of each pool's spec, which is used to detect later changes.
+    """Return the run state with a new baseline of each pool's spec. Later spec changes are detected against this
+    baseline.
 
-    Unlike a run, the CLI keeps watching after a pool is added or scaled up. A pool's record is updated only once all
-    its replicas are Ready, so until then the added machines may be down.
+    Unlike a run, the CLI keeps watching after a pool is added or scaled up. The pool's baseline is updated only once
+    all its replicas are Ready. Until then, the added machines are allowed to be down.
 
-    At the `first` poll, unrecorded pools are recorded at once and do not count as added. The state may come from a run
-    that covered only some pools.
+    At the `first` poll, a pool without a baseline gets one at once and does not count as added. This is needed because
+    the state may come from a run that covered only some pools.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -261,10 +266,11 @@ def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunSta
 
 
 def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
-    """Return the run state updated with whether the run's Workflow is suspended in Argo.
+    """Return the run state with a `suspended` entry in `waits` for each gated pool, if the run's Workflow is suspended
+    in Argo.
 
-    If it is, each gated pool gets a `suspended` entry in `waits`. Such entries from the Lease are dropped, because they
-    lag and are missing while the run has no pod.
+    Any `suspended` entries that were stored in the Lease are dropped. They are unreliable, because the run writes them
+    with a delay, and not at all while it has no pod.
     """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")

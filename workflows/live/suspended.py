@@ -67,7 +67,9 @@ def without_its_slot(now: Situation) -> Iterator[Insight]:
 
 
 def behind_a_suspension(now: Situation) -> Iterator[Insight]:
-    """Yield warnings about work that a suspended run blocks: a newer spec, queued runs or repairs."""
+    """Yield a warning for each thing that cannot proceed while the run is suspended: the rollout of a newer spec,
+    queued runs, or the replacement of a broken machine.
+    """
     if now.live is None or (suspension := now.live.suspension) is None:
         return
     name, stop = now.live.name, ours("stop", now.poll.snapshot)

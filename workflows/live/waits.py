@@ -1,7 +1,7 @@
-"""The notices that `status` shows when a run is waiting on something that needs an operator, such as a failing health
-check.
+"""The notices that `status` shows when a run needs an operator, for example because a health check keeps failing.
 
-Suggested commands come from the wait's `command` field, never from its text, which quotes output of the checked system.
+A suggested command is never extracted from a message's text, because that text quotes output of the checked system. It
+comes from the separate field `Wait.command`.
 """
 
 from dataclasses import replace

@@ -101,9 +101,9 @@ CHECKS = {MACHINE_DEPLOYMENT: MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE: TA
 
 
 def health_patch(checks: Mapping[Kind, str] = CHECKS) -> Manifest:
-    """Return the argocd-cm patch with the health checks.
+    """Return a patch that adds the Lua health checks to Argo CD's `argocd-cm` ConfigMap.
 
-    It has no namespace, so that it matches an argocd-cm without one, as in Argo CD's install.yaml.
+    The patch sets no namespace, because it must match the ConfigMap in Argo CD's install.yaml, which has none.
     """
     return {
         "apiVersion": "v1",
@@ -118,7 +118,10 @@ def _key(kind: Kind) -> str:
 
 
 def sync_windows(windows: Iterable[str]) -> Manifest:
-    """Return a merge patch that replaces an AppProject's sync windows. The project should contain only the clusters."""
+    """Return a merge patch that replaces an Argo CD AppProject's sync windows with the given maintenance windows.
+
+    The windows apply to every Application in the project, so it should contain only those that deploy the clusters.
+    """
     return {"spec": {"syncWindows": [_sync_window(parse_window(text)) for text in windows]}}
 
 

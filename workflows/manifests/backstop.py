@@ -27,9 +27,10 @@ DAY = 24 * 60 * 60
 
 VERB = "backstop"
 NAMESPACES_PER_STEP = 100
-"""Maximum number of namespaces that one step of the periodic resync (backstop) checks.
+"""Maximum number of namespaces that one step of the periodic resync CronWorkflow checks.
 
-Argo passes a step's inputs in one environment variable, and all steps must finish within ten minutes.
+A step's list of namespaces must fit into the one environment variable in which Argo passes its inputs. At the same
+time, all steps must finish within ten minutes.
 """
 
 

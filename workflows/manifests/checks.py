@@ -21,9 +21,10 @@ def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
-    """Return the health checks' RBAC rules by namespace: `get` for a named object, otherwise `list`.
+    """Return the RBAC rules that the health checks need, by namespace.
 
-    `allowEmpty` also needs `get` on the Namespace.
+    A check of one named object needs `get`, and any other check needs `list`. A check with `allowEmpty: true` also
+    needs `get` on its Namespace, to confirm that the Namespace exists.
     """
     found: dict[str, dict[Rule, None]] = {}
     for namespace, check in _all(site):

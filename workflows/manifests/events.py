@@ -36,7 +36,8 @@ class Account(_Part):
 class ControlPlaneGeneration(_Part):
     """An Argo Events EventSource entry that watches one control-plane kind in one namespace.
 
-    It has no `filter`, because `afterStart` would drop the events that are replayed after a restart.
+    It deliberately has no `filter`. With the filter `afterStart`, Argo Events would drop the events that are replayed
+    after the EventSource restarts.
     """
 
     namespace: str
@@ -115,7 +116,10 @@ class Retry(_Part):
 
 
 class Trigger(_Part):
-    """A Sensor trigger. It has no `dlqTrigger`, which would fire for every duplicate event."""
+    """An Argo Events Sensor trigger.
+
+    It deliberately has no dead-letter trigger (`dlqTrigger`), because every duplicate event would set that off.
+    """
 
     at_least_once: Literal[True] = True
     """Always true, because Argo Events otherwise ignores the retry strategy."""

@@ -128,9 +128,10 @@ def _unwrapped(found: Any) -> Any:
 
 
 def _has_default_image(script: Script) -> bool:
-    """Return whether the script uses Hera's default image.
+    """Return whether the script uses Hera's default image because its author specified none.
 
-    Hera has already filled it in, so the decorator's source is checked too.
+    Hera fills in the default, so `script.image` alone cannot show this. The decorator's source code is therefore
+    searched for `image=` too.
     """
     assert callable(script.source)
     decorator = inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]

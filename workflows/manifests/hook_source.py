@@ -63,9 +63,10 @@ class Unusable(Exception):
 def require_known(parameters: Mapping[str, bool], constants: Collection[str]) -> None:
     """Raise Unusable if a hook function's parameters do not match the values that it would receive.
 
-    Each key under `with` in the hook's config (`constants`) must name a parameter. A parameter that receives no value
-    must have a default, and must not look like a typo of a value that the run provides. `parameters` maps each
-    parameter name to whether it is required.
+    Each key under `with` in the hook's config must be a parameter of the function. A parameter that receives no value
+    must have a default, and its name must not look like a misspelling of a value that the run provides.
+
+    `parameters` maps each parameter name to whether it is required. `constants` holds the keys under `with`.
     """
     unset = [name for name in parameters if name not in (*VALUES, *constants)]
     for key in constants:

@@ -39,10 +39,11 @@ The input is empty in all other phases.
 
 
 def templates(site: Site) -> list[Manifest]:
-    """Return the Argo templates of the hooks.
+    """Return the Argo templates that run the user's hooks.
 
-    Append them to the WorkflowTemplate only after `pinned()` has overridden Argo's `workflowDefaults` in it. The hook
-    files are imported unless the Site disables that. Raises SiteError if a hook cannot be imported or used.
+    Add them to the WorkflowTemplate only after calling `pinned()` on it, which overrides Argo's `workflowDefaults`.
+    This function imports the user's Python hook files, unless `site` disables importing. Raises SiteError if a hook
+    cannot be imported or used.
     """
     loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
     found = []
@@ -56,8 +57,8 @@ def templates(site: Site) -> list[Manifest]:
 def workflow_fields(site: Site) -> Manifest:
     """Return the WorkflowTemplate spec fields that set the hooks' ServiceAccount and default deadline.
 
-    They are set for the whole Workflow so that `templateRef` hooks inherit them. The caller must merge them into the
-    spec last.
+    They are set for the whole Workflow, so that hooks defined by `templateRef` inherit them. The caller must merge them
+    into the spec last, so that they override any other value.
     """
     hooks = [hook for phase in Phase for hook in site.hooks_in(phase)]
     limits = [hook.seconds for hook in hooks if hook.template_ref]

@@ -52,9 +52,9 @@ def bundle(*folders: str) -> Manifest:
 
 
 def component(patch: str) -> Manifest:
-    """Return a kustomize Component that applies this patch, for use under `components:`.
+    """Return a kustomize Component that applies the patch file `patch`, for use under `components:`.
 
-    It fails if nothing matches.
+    `kustomize build` fails if the patch matches no object.
     """
     return {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": [{"path": patch}]}
 

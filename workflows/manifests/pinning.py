@@ -45,8 +45,10 @@ def pinned(template: Manifest, kept: timedelta) -> Manifest:
 
 
 def _pinned_step(step: Manifest, account: str) -> Manifest:
-    """Return one Argo template with explicit values for the fields that `templateDefaults` or a Workflow-level
-    `retryStrategy` would otherwise set.
+    """Return the Argo template with its timeouts, retries and similar fields set explicitly.
+
+    Otherwise `templateDefaults` or a Workflow-level `retryStrategy` could fill in these fields and change how the step
+    behaves.
     """
     if "steps" in step:
         return step | {"failFast": False}  # a lost pod that is retried counts as a failed child

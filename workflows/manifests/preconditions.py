@@ -35,10 +35,11 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
-    """Yield RBAC rules to list a cluster's bootstrap and infrastructure templates, which all preconditions need.
+    """Yield the RBAC rules that allow listing a cluster's bootstrap and infrastructure templates. Every precondition
+    needs them.
 
-    If the control plane's kind is unsupported, the rule covers KubeadmConfigTemplates, because the workers may still
-    use kubeadm.
+    If this tool does not support the control plane's kind, the bootstrap rule names KubeadmConfigTemplates, because the
+    workers may still use kubeadm.
     """
     adapter = site.adapter_of(cluster)
     yield Rule(BOOTSTRAP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST)

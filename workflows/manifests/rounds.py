@@ -1,5 +1,6 @@
-"""The Argo templates that show each machine's replacement as its own group of Workflow steps (a round), with its waits
-and the user's hooks.
+"""The Argo templates that run each machine's hooks and display the progress of its replacement in the Argo UI.
+
+Each machine gets its own group of Workflow steps, called a round. The group also shows delays such as the soak time.
 """
 
 from hera.workflows import models
@@ -16,15 +17,16 @@ _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
 _PREFIX = "inputs.parameters.id + ' '"
 _LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""The Argo expression for the length of the `withSequence` loop that has one iteration per replaced machine.
+"""The Argo expression for the iteration count of the `withSequence` loop that handles one machine per iteration.
 
-The loop grows while it runs: an iteration that finds a machine to replace adds one more, and Argo re-evaluates the
-expression at each reconciliation.
+The count is not known in advance. It starts at 1, and each iteration that finds a machine to replace raises it by one.
+This works because Argo evaluates the expression again at each reconciliation.
 """
 
 
 def rounds(site: Site) -> Steps:
-    """Return the Argo template that adds one group of steps to the Workflow for each machine being replaced.
+    """Return the Argo template that runs each replaced machine's hooks and displays its progress in the UI, as one
+    group of steps per machine.
 
     It runs in parallel with the step that supervises the rollout, and stops when that step ends.
     """
@@ -70,10 +72,10 @@ def _machine(site: Site, found: list[str]) -> Steps:
         Step(name=str(which), template=pod, arguments=arguments, when=None if which is Stage.REPLACE else planned)
 
     def hooks(phase: Phase, after: Stage) -> None:
-        """Add the Argo step that runs the hooks of `phase`.
+        """Add the Argo step that runs the hooks of `phase`, such as `beforeMachine`.
 
-        The hooks get their input from an output of the preceding step, `after`. If that step did not run, they get it
-        from the enclosing template's input parameters.
+        `after` names the preceding step, whose output holds the values to pass to the hooks. If that step did not run,
+        the values come from the input parameters of the enclosing template.
         """
         call = output_of(after, phase.template)
         if phase in _BEFORE:

@@ -1,5 +1,7 @@
-"""Default run parameters, resolved from the cluster's config entry, then the global config, then
-the built-in default.
+"""Work out the default value of each run parameter.
+
+A value in the cluster's entry in rollout.yaml comes first, then a value at the top level of that file, then the
+built-in default.
 """
 
 from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec

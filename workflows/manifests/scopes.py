@@ -1,7 +1,7 @@
 """The Argo templates that roll out the control plane or the workers in enforce mode.
 
-They run the step that grants permits, in parallel with the steps that show each machine's replacement. They also queue
-for the `maxConcurrentClusters` semaphore, and handle waits such as approvals.
+One step grants the permits. In parallel, other steps run each machine's hooks and display its progress in the Argo UI.
+The templates also queue for the `maxConcurrentClusters` semaphore, and wait for things such as approvals.
 """
 
 from dataclasses import dataclass
@@ -29,10 +29,10 @@ from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timel
 from workflows.site import Site
 
 AGAIN, DECISION = "again", "decision"
-"""Parameter names in the Argo templates that roll out the control plane or the workers.
+"""Names of an input and an output of the Argo templates that roll out the control plane or the workers.
 
-The input `again` is true if the rollout is continuing after a wait. The output `decision` is `roll`, unless the run has
-nothing more to do.
+The input `again` is true if the template is restarting after the run has waited, such as for an approval. The output
+`decision` has the value `roll` if the rollout should go on, and another value if the run has nothing more to do.
 """
 
 
@@ -46,8 +46,10 @@ class Shared:
 
 
 def scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
-    """Return the Argo template that rolls out the control plane or the workers with the `supervisor` step, and restarts
-    that step after each wait.
+    """Return the Argo template that rolls out either the control plane or the workers.
+
+    `supervisor` is the step that monitors that rollout and grants its permits. If the run is suspended, for example for
+    an approval, the template starts that step again afterwards.
     """
     work = _work(site, supervisor, shared)
     if not (shared.waiting or site.max_concurrent_clusters):
@@ -81,8 +83,9 @@ def _in_mode(site: Site, comparison: str) -> str | None:
 
 
 def _decision_of(*steps: str) -> str:
-    """Return an Argo expression for the `decision` output of the first of these steps that succeeded, or `roll` if none
-    did.
+    """Return an Argo expression for the `decision` output of the first of these steps that succeeded.
+
+    If none succeeded, the expression gives `roll`, which means that the rollout continues.
     """
     return (
         "".join(f"steps['{name}'].status == 'Succeeded' ? ({output_of(name, DECISION)}) : " for name in steps)
@@ -91,10 +94,11 @@ def _decision_of(*steps: str) -> str:
 
 
 def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
-    """Return the Argo template that runs the supervising step in parallel with the per-machine steps.
+    """Return the Argo template that runs two things in parallel: the step that grants permits, and the steps that run
+    each machine's hooks and display its progress.
 
-    It holds the `maxConcurrentClusters` semaphore, if that is configured. Argo releases the semaphore however the
-    template ends.
+    The template holds the `maxConcurrentClusters` semaphore, if that is configured. Argo releases the semaphore whether
+    the template succeeds or fails.
     """
     queues = bool(site.max_concurrent_clusters)
     checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
@@ -129,11 +133,11 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
 
 
 def waiting(site: Site) -> Steps:
-    """Return the Argo template for a waiting run. It runs two steps in parallel: a pod that monitors the cluster, and a
-    Suspend step that a person resumes to approve.
+    """Return the Argo template for a run that is waiting, for example for an approval.
 
-    Pods may not modify the Workflow. So if the approval is no longer needed, the pod ends the Suspend step by setting a
-    global output parameter that makes its duration zero.
+    It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.
+    If the approval is no longer needed, the pod must end the Suspend step, but pods may not modify the Workflow. So the
+    pod sets a global output parameter, and the Suspend step's `duration` expression then evaluates to zero.
     """
     released = output(RELEASED, "")
     released.global_name = RELEASED

@@ -71,9 +71,9 @@ def config_maps(site: Site) -> list[Manifest]:
 
 
 def of_unlisted(site: Site) -> dict[str, str]:
-    """Return the step inputs for a cluster whose settings ConfigMap is missing.
+    """Return the step inputs to use if the ConfigMap with a cluster's run parameters is missing.
 
-    These are the defaults, but with remediation turned off, because the cluster's own settings may forbid it.
+    These are the config file's defaults, but with remediation turned off, because the missing parameters may forbid it.
     """
     return _inputs(values_by_cluster(site)[""] | {"maxRemediations": "0"})
 

@@ -1,7 +1,8 @@
-"""Write the step input `siteValues` as block-style YAML. `guards.flags` reads it.
+"""Write the per-cluster settings as block-style YAML, for the steps' `siteValues` input. `guards.flags` parses it.
 
-The text is ASCII without trailing spaces, so the exported file can hold it as a literal block. It contains neither
-`{{` nor `$`, which Argo, kubelet and Flux would substitute. PyYAML's emitters cannot be told to escape those.
+The text is ASCII without trailing spaces, so that the exported file can hold it as a literal block. `{{` and `$` are
+escaped, because Argo, kubelet and Flux would treat them as variables. PyYAML cannot escape them, so this module writes
+the YAML itself.
 """
 
 import json
@@ -26,8 +27,10 @@ class _Verbatim(str):
 def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
     """Return the run parameters of all clusters as YAML.
 
-    `values` maps NAMESPACE/NAME to that cluster's parameters, and "" to the defaults. `same_soak` names the clusters
-    that inherit the global soak time. They share it through a YAML anchor, so that it is written only once.
+    `values` maps each cluster's NAMESPACE/NAME to its parameters. The key "" holds the defaults.
+
+    `same_soak` names the clusters that use the global soak time. That time is written once, with a YAML anchor, and the
+    other clusters refer to it.
     """
     document = {
         cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}

@@ -21,10 +21,10 @@ ENVIRONMENT = 92 * KIB
 Argo Events passes it to its pod as base64 in one environment variable, which Linux limits to 128 KiB.
 """
 SETTINGS = 32 * KIB
-"""The size limit for one cluster's settings.
+"""The size limit for one cluster's run parameters.
 
-Argo passes a step's inputs to its pod in one environment variable of limited size. That variable holds two copies of
-the settings, one with doubly escaped quotes.
+Argo passes a step's inputs to its pod in one environment variable of limited size. The parameters take more than twice
+their own size there, because they appear twice, once with doubly escaped quotes.
 """
 EXPRESSION = 100_000
 """Maximum length of one CEL expression, in characters."""
@@ -42,7 +42,10 @@ def batches(items: Sequence[T], most: int) -> list[Sequence[T]]:
 
 
 def packed(items: Iterable[tuple[T, object]], limit: int) -> list[list[T]]:
-    """Split (item, content) pairs, in order, into lists of items whose content fits into an object of `limit` bytes."""
+    """Split the items, in order, into groups that each fit into one Kubernetes object of `limit` bytes.
+
+    Each item comes paired with the content that it adds to the object, which determines its size.
+    """
     parts: list[list[T]] = []
     free = 0
     for item, content in items:

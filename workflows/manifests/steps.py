@@ -212,8 +212,8 @@ def stored_timeline() -> Artifact:
 def _inputs(site: Site) -> list[Parameter]:
     """Return the input parameters of a step's Argo template.
 
-    Each has an explicit value, so that the step behaves safely even if a user submits it directly as the Workflow's
-    entrypoint.
+    The template sets every value itself, and does not rely on a calling step to pass it. The step therefore behaves
+    safely even if a user submits it directly as the Workflow's entrypoint.
     """
     asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
     values = asked | OWN
@@ -244,9 +244,10 @@ def _receivers(site: Site) -> list[SecretVolume]:
 
 
 def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
-    """Return the volumes of the health checks' Secrets.
+    """Return the pod volumes that mount the health checks' Secrets.
 
-    They are optional: a check without its Secret fails with the reason, and a broken machine can still be replaced.
+    The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
+    why, and the run can still replace a broken machine.
     """
     return _numbered("checks", SECRETS_FOLDER, checks.secrets(site, of_checks=verb != "preflight"))
 

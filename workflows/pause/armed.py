@@ -40,10 +40,10 @@ def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable
 
 
 def to_pause(poll: Poll) -> tuple[Pool, ...]:
-    """Return the pools to pause because too many machines are unavailable (rules G1, G2, G5).
+    """Return the pools to pause because more machines are unavailable than the budget allows.
 
-    These are the pools that are rolling out and belong to the exceeded budget. Pools whose removals the gate already
-    blocks are left out.
+    These are the pools that are rolling out and count against the exceeded budget. A pool is left out if the gate
+    already blocks its removals.
     """
     snapshot = poll.snapshot
     if is_unreachable(snapshot) or poll.memory.jumping_since is not None:

@@ -71,7 +71,10 @@ def brake(which: Which, yes: Yes = False) -> None:
 @reported
 @parameter_flags(without=OF_A_RUN)
 def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
-    """Resume the pools that `brake` paused; other pauses stay. In enforce mode removals still need permits."""
+    """Resume the pools that the `brake` command paused, but no others.
+
+    In enforce mode, removing a machine still needs a permit.
+    """
     from workflows.pause import pause
     from workflows.pause.release import command, selected, warnings
 

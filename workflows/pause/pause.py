@@ -59,9 +59,9 @@ def pull(
     tell: Callable[[str], object],
     sleep: Callable[[float], object] = time.sleep,  # noqa: TID251 - Clock.wait would consume watch events
 ) -> list[str]:
-    """Pause the pools, then their MachineSets, then any Machines that are being updated in place.
+    """Pause the given pools, then their MachineSets, then any Machines that are being updated in place.
 
-    Return one line for each failure.
+    Return an error message for each object that could not be paused.
     """
     value = f"{OURS}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
     failures: dict[str, str] = {}
@@ -106,7 +106,7 @@ def _updating(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Po
 
 
 class _Unconfirmed(Exception):
-    """The MachineDeployment controller still reports that it is not paused."""
+    """Raised if a MachineDeployment was paused, but its controller does not confirm the pause in time."""
 
 
 def _sets_until_settled(

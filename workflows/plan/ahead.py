@@ -84,11 +84,11 @@ class Ahead:
 def look_ahead(
     reader: Reader, parameters: Parameters, files: "Files | None" = None, deadline: str = RUN_DEADLINE
 ) -> Ahead:
-    """Poll the cluster and predict the preflight result of a run with `parameters`.
+    """Poll the cluster, and predict what preflight would decide for a run with `parameters`.
 
-    `files` is an optional analysis of Git commits, which the prediction treats as already applied. `reader` must be set
-    up to read all pools. `deadline` is used if the installed WorkflowTemplate sets none. Raises KubeError or
-    Unreadable.
+    `reader` polls the cluster, and must be set up to read all pools. `files` optionally holds the changes in some Git
+    commits, which the prediction treats as already applied. `deadline` is the run's time limit if the installed
+    WorkflowTemplate sets none. Raises KubeError or Unreadable.
     """
     now = reader.poll()
     snapshot, of_runs = now.poll.snapshot, now.mode.applied_to(parameters)
@@ -173,10 +173,10 @@ def _unreadable(poll: Poll) -> Iterator[str]:
 
 
 def _unread(files: "Files", snapshot: Snapshot) -> Iterator[str]:
-    """Yield the changes to this Cluster whose effect `plan` cannot predict.
+    """Yield the changes in git to this Cluster whose effect `plan` cannot predict.
 
-    That includes changes to a pool whose name is not found in the live cluster, as with the generated names of
-    ClusterClass pools.
+    One example is a change to a pool whose name does not exist in the live cluster. That happens with ClusterClass
+    pools, whose names are generated.
     """
     yield from _here(files.unread, snapshot.cluster)
     names = {(pool.kind, pool.name) for pool in snapshot.pools}

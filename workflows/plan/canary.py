@@ -18,10 +18,10 @@ from workflows.plan.ahead import Ahead
 
 
 def canary_insights(canary: str, counts: Mapping[Pool, int], holds: Callable[[Pool, Pool], bool]) -> Iterator[Insight]:
-    """Yield `plan` notes on the total soak time and on where the run stops for approval.
+    """Yield the notes that `plan` prints about the total soak time and about where the run stops for approval.
 
     `counts` gives the number of machines to replace in each pool, in rollout order. `holds(a, b)` returns whether pool
-    `b` must wait for pool `a`.
+    `b` must wait for the approval that is due after the first machine of pool `a`.
     """
     settings = {pool: of_pool(canary, pool.scope, pool.name) for pool in counts}
     rolling = {pool: count for pool, count in counts.items() if count}

@@ -37,7 +37,10 @@ class Place:
 
 
 def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
-    """Return the pools whose machines are replaced, by cluster. Raises Malformed."""
+    """Return the pools whose machines the change from `before` to `after` would replace, grouped by cluster.
+
+    Raises Malformed.
+    """
     found: dict[Place, list[Change]] = {}
     for (applier, item), (had, old) in changes.both(after, before):
         if item.is_empty or old.is_empty:
@@ -84,8 +87,8 @@ def _why(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
 def is_comparable(item: Object, old: Object) -> bool:
     """Return whether the old and new manifests of a control plane can be compared field by field.
 
-    The control plane's kind must be supported. Both manifests must also have the same API version, unless the
-    provider's adapter sets `compares_origins`.
+    The control plane's kind must be supported. Both manifests must also have the same API version, except for providers
+    whose adapter detects outdated machines itself (`compares_origins`), as the Talos adapters do.
     """
     return item.adapter is not None and (item.adapter.compares_origins or item.version == old.version)
 

@@ -73,7 +73,7 @@ def _of_files(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _moving_all_the_same(ahead: Ahead) -> Iterator[Insight]:
-    """Warn if preflight would refuse a run, but Cluster API is already replacing machines without one."""
+    """Warn if Cluster API is already replacing machines on its own, although preflight would refuse to start a run."""
     typed = pause_commands(ahead.poll.snapshot)
     if ahead.refusals and typed and not ahead.commits:
         yield Insight(
@@ -164,7 +164,7 @@ def _gate(ahead: Ahead) -> Iterator[Insight]:
 
 
 def _of_status(ahead: Ahead) -> Iterator[Insight]:
-    """Yield the findings that `status` also reports."""
+    """Yield the notices that `plan` shares with `status`, such as unhealthy etcd or data that could not be read."""
     for source in (held_up, unread, in_passing):
         found = source(ahead.now)  # in watch mode, `_window` reports on the windows in more detail
         yield from (insight for insight in found if insight.rule != "window" or ahead.poll.parameters.enforce)

@@ -32,7 +32,10 @@ class Going(Document):
 
     name: str
     why: tuple[str, ...]
-    """A description of each changed field. Patches are shown by fingerprint or path, never by value."""
+    """A description of each changed field.
+
+    For a Talos config patch it gives only a hash or the field's path, never the content.
+    """
 
 
 class PoolPlan(Document):
@@ -82,7 +85,10 @@ class Plan(Document):
     commits: str
     """The git range that is assumed to be applied. Empty for the cluster's current state."""
     decision: str
-    """The preflight decision. Empty if preflight was not run or does not apply."""
+    """What a run's preflight step would decide, such as `roll` (start the rollout), `converged` or `refused`.
+
+    Empty if preflight was not run or does not apply.
+    """
     exit: int
     """The exit code, which is 3 if the rollout is not feasible."""
     sentence: str
@@ -146,7 +152,7 @@ def of_cluster(ahead: Ahead, checks: Iterable[Insight] = ()) -> Plan:
 
 
 class Commits(Document):
-    """The offline plan for a git range, based only on the files."""
+    """The result of `plan` for a range of git commits, computed from the files alone without contacting a cluster."""
 
     commits: str
     exit: int
@@ -176,9 +182,9 @@ def of_files(files: Files) -> Commits:
 
 
 def _held_scopes(place: Place, files: Files) -> list[Scope]:
-    """Return the scope (control plane or workers) of each change to this cluster that the gate would hold.
+    """Return the scope (control plane or workers) of each change to this cluster that would have to wait for a permit.
 
-    The gate holds rollouts and control-plane scale-downs, but not pool deletions.
+    Rollouts and control-plane scale-downs need a permit. Deleting a whole pool does not.
     """
     shrunk = (each for each in files.removed.get(place, ()) if each.remaining and each.scope is Scope.CONTROL_PLANE)
     pools: list[Pool | Removal] = [*(each.pool for each in files.rolled.get(place, ())), *shrunk]

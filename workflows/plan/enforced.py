@@ -50,9 +50,9 @@ def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
 
 
 def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insight:
-    """Return the note that explains what starts a gated rollout.
+    """Return a note for `plan` that explains whether a run starts automatically in enforce mode or must be submitted.
 
-    `scopes` are those of the pools that the commit changes.
+    `scopes` says whether the commit changes the control plane, the workers or both.
     """
     submit = cli_hint("submit", cluster, namespace or "")
     impact = "The control plane goes first. Its change triggers a run; if events are disabled, submit one."

@@ -156,10 +156,11 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
-    """Return the changed MachineDeployments that a run rejects only after it has rolled out the other changed pools.
+    """Return the changed MachineDeployments whose rollout strategy is unsupported, provided that other pools changed
+    too.
 
-    In enforce mode, that happens to those with an unsupported rollout strategy. Empty if there is no other changed pool
-    to roll out first.
+    In enforce mode, a run rolls out those other pools first, and only then rejects these MachineDeployments. Empty if
+    there is no other changed pool to roll out.
     """
     ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
     wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]

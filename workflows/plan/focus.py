@@ -16,9 +16,9 @@ from workflows.verify.tree import Applied, Tree
 
 
 def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
-    """Yield each cluster together with a copy of the repository model `tree` that validates only that cluster.
+    """Yield each cluster together with a copy of the parsed repository `tree` in which only that cluster is checked.
 
-    The copy validates the cluster's own objects, its ClusterClass and its templates.
+    The check covers the cluster's own objects, its ClusterClass and its templates.
     """
     members = (each for each in tree.judged if has_machines(each[1]) or each[1].is_a(MACHINE_HEALTH_CHECK))
     by_place = grouped((place_of(tree, each), each) for each in members)

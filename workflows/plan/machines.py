@@ -26,10 +26,11 @@ def is_control_plane_machine(item: Object) -> bool:
 
 
 def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> Iterator[Insight]:
-    """Yield a notice for each cluster in which the commits delete standalone control-plane Machines.
+    """Yield a warning or an error for each cluster in which the commits delete control-plane Machines that no
+    controller manages.
 
-    Deleting one is a warning if at least three remain; anything else is an error. Nothing is reported if the whole
-    Cluster is deleted.
+    It is a warning if one Machine is deleted and at least three remain. It is an error if several are deleted or fewer
+    than three remain. Nothing is reported if the whole Cluster is deleted.
     """
     kept = [(place_of(after, each), each[1]) for each in after.judged if has_machines(each[1])]
     members = Counter(place for place, item in kept if is_control_plane_machine(item))

@@ -25,15 +25,18 @@ from workflows.live.checks import secrets_in
 from workflows.live.insight import Insight, Level, whole
 
 _LOCAL = (Probe.REFERENCES, Probe.HOSTS)
-"""Probes that contact only the management cluster. `plan` evaluates them even if runs do not."""
+"""The precondition probes that contact only the management cluster.
+
+`plan` always evaluates them, even if they are not enabled for runs.
+"""
 
 
 def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot, *, applied: bool) -> Snapshot:
     """Evaluate the preconditions, and return the snapshot with their results.
 
-    Those that need only the management cluster or a local talosctl are evaluated even if they are not enabled.
-    `applied` means that `parameters` come from the installed WorkflowTemplate. Only then may the Secrets that they name
-    be read.
+    Preconditions that need only the management cluster or a local talosctl are evaluated even if they are not enabled.
+    Secrets named in `parameters` are read only if `applied` is True, which means that the parameters come from the
+    installed WorkflowTemplate.
     """
     secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
     probes = dict.fromkeys((*_LOCAL, *_with_talosctl(), *parse_probes(parameters.preconditions)))

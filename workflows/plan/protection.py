@@ -34,10 +34,10 @@ def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]])
 
 
 def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
-    """Update the `plan` notices in `written`, which were computed from git alone, using the live RolloutPermit.
+    """Recompute from the live RolloutPermit which pool deletions and scale-downs `protect: true` would reject.
 
-    Only the errors about removals that `protect: true` would reject are recomputed. Nothing changes if the live
-    RolloutPermit was not read.
+    `written` holds the `plan` notices that were computed from git alone. Return them with the errors about such
+    removals replaced, or unchanged if the live RolloutPermit was not read.
     """
     if not (permit := dict(gate_of(snapshot).stored)):
         return tuple(written)
@@ -47,11 +47,13 @@ def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterab
 
 
 def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
-    """Match a planned pool deletion or scale-down to the live pool, and return it with that pool's name and machine
-    count.
+    """Find the live pool that a commit would delete or scale down. Return `removal` with that pool's name and machine
+    count filled in.
 
-    Return None if `gate open` has lifted the pool's protection, or if no live pool matches. The exception is a
-    ClusterClass pool, whose live name can be anything: without a match, `removal` is returned unchanged.
+    Return None if an operator has allowed the change with `gate open`, or if no live pool matches.
+
+    A pool generated from a ClusterClass can have any name. If no match is found for such a pool, return `removal`
+    unchanged.
     """
     pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
     if pool is None:

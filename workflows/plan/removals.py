@@ -17,7 +17,7 @@ from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
 Pools = dict[tuple[str, str], tuple[Scope, int | None]]
-"""The scope and replica count of each pool, keyed by (kind, name).
+"""A mapping from each pool's (kind, name) to its role (control plane or workers) and its replica count.
 
 The count is None if the manifest does not determine it.
 """
@@ -49,9 +49,10 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 
 
 def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
-    """Yield a Removal for each pool whose manifest is applied in `before` but no longer in `after`.
+    """Yield each pool whose manifest was deployed before the commits but no longer is, so that its machines may be
+    deleted.
 
-    Removals caused by a dropped Cluster manifest are yielded last. Deleting a Cluster deletes all its pools, even those
+    If a Cluster's manifest is dropped, its pools are yielded last. Deleting a Cluster deletes all its pools, even those
     that are exempt from pruning.
     """
     for applier, item, by in sorted(pruned.dropped(after, before), key=lambda each: each[1].is_a(CLUSTER)):

@@ -37,10 +37,10 @@ class Missing:
 
 
 def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> Iterator[Missing]:
-    """Yield the templates that a pool refers to but that the repository does not apply after the previewed commits.
+    """Yield the templates that a pool refers to but that are missing from the repository after the planned change.
 
     For clusters that will roll out (`rolling`), yield every missing template. For other clusters, yield only those that
-    these commits made go missing.
+    were not already missing before the change.
     """
     earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
     for applier, item in (each for each in after.judged if has_machines(each[1])):
@@ -58,7 +58,10 @@ def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> 
 
 
 def _templates(tree: Tree, applied: Applied) -> list[Reference]:
-    """Return the template references in a pool's manifest or, for a Cluster, in its ClusterClass."""
+    """Return the references to bootstrap and infrastructure templates in a pool's manifest.
+
+    If the manifest is a Cluster, return the template references in its ClusterClass.
+    """
     applier, item = applied
     source = topology.class_of(tree, applier, item) if item.is_a(CLUSTER) else item
     found = (each for each in (references_of(source) if source else ()) if each.kind != CLUSTER.name)
@@ -70,11 +73,12 @@ def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]
 
 
 def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
-    """Return whether a template that the repository lacks is certainly missing, and not just applied from elsewhere.
+    """Return whether a template that is not in the repository is certainly missing, as opposed to being deployed from
+    somewhere else.
 
-    That is certain only if the pool's templates are kept in this repository, and all their sources could be read.
-    `replaced` lists, for each of the pool's possible earlier templates, the Applications or Kustomizations that applied
-    it.
+    That is certain only if this repository holds the pool's templates, and everything that applies them could be read.
+    `replaced` has one list for each template that the pool may have used before. Each list holds the Applications or
+    Kustomizations that applied that template.
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]

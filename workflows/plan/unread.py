@@ -121,7 +121,8 @@ def has_unread_sources(tree: Tree) -> bool:
 def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
     """Yield the name of each GitOps source, such as an Argo CD Application, whose changes `plan` cannot evaluate.
 
-    Such a source could not be fully read, and may differ between the trees `before` and `after`.
+    This applies to a source that could not be read completely and that the commits may have changed. `before` and
+    `after` are the repository before and after the commits.
     """
     later = {applier.identity: applier for applier in after.appliers}
     incomplete = {applier.identity: applier for applier in after.subjects if is_incomplete(after, applier)}
@@ -156,7 +157,9 @@ def _content(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
 
 
 def _inputs_of(tree: Tree, by: Object) -> tuple[Any, set[str], dict[str, str | None]]:
-    """Return the spec of a GitOps object such as an Argo CD Application, with the contents of the objects and values
+    """Return the inputs of a GitOps object such as an Argo CD Application.
+
+    The result has three parts: its spec, the contents of the objects that it references, and the text of the values
     files that it references.
     """
     nodes = list(_nodes(by.root.at("spec") or by.root))

@@ -70,7 +70,8 @@ def _checks(parameters: Parameters, pool: Pool) -> list[Check]:
 def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]:
     """Yield a `plan` notice on whether the longest maintenance window leaves enough time to replace a machine.
 
-    The duration of a replacement is unknown offline, so it is an error only if the window leaves no time at all.
+    Without a cluster, `plan` cannot know how long a replacement takes. So the notice is an error only if fixed delays,
+    such as a health check's `stableFor`, use up the whole window.
     """
     if not parameters.windows:
         return
@@ -102,7 +103,8 @@ def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]
 def _overhead(parameters: Parameters, pool: Pool) -> timedelta:
     """Return the time that a maintenance window must allow in addition to the machine's replacement itself.
 
-    This is the time for health checks to become stable, plus the time for which a revoked permit may still be used.
+    This is the time that health checks must keep passing, plus a grace period. The grace period is needed because a
+    removal can still take effect shortly after its permit is revoked.
     """
     stable_for = timedelta(seconds=max((each.stable_seconds for each in _checks(parameters, pool)), default=0))
     return GRACE + (stable_for and stable_for + RESUMING)

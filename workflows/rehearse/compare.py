@@ -80,9 +80,10 @@ def _row(label: str, cells: Sequence[str]) -> str:
 
 
 def _bar(frames: Sequence[Frame], index: int, step: float) -> str:
-    """Return one machine's timeline bar.
+    """Return the text bar that shows when one machine was up or down.
 
-    It samples the middle of each column, so bars overlap only where the outages did.
+    Each column shows the state at the midpoint of its time span. Two machines therefore appear down in the same column
+    only if they really were down at the same time.
     """
     samples = (next(f for f in reversed(frames) if f.at <= (column + 0.5) * step) for column in range(COLUMNS))
     return "".join(UP if frame.slots[index].state == READY else DOWN for frame in samples)

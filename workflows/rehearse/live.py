@@ -81,10 +81,10 @@ def _pool(snapshot: Snapshot, seen: Seen, drain: timedelta | None = None) -> Poo
 
 
 def _deleting(seen: Seen, usual: timedelta | None) -> timedelta | None:
-    """Return the estimated time to delete one of the pool's machines, or None if it is unknown or too short to trust.
+    """Return the estimated time to delete one of the pool's machines, or None if it is unknown or implausibly short.
 
-    The time measured for a control plane can be too short, because it deletes the next machine before the new one is
-    Ready. Simulating with that time would wrongly show two machines down at once.
+    The measured time can be too short for a control plane, because its provider starts deleting the next machine before
+    the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
     return None if usual is None or (seen.scope is Scope.CONTROL_PLANE and usual < TELLING) else usual
 

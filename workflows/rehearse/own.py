@@ -76,8 +76,8 @@ def commit_play(
 ) -> Play:
     """Set up a simulated upgrade of the cluster, with the given faults injected. Raises ValueError.
 
-    It upgrades all pools in the run's scope, or just the pool named by `only`. `source` holds the command-line flags
-    that selected the cluster.
+    All pools that the run covers are upgraded, or just the pool named by `only`. `source` holds the command-line flags
+    with which the user selected the cluster.
     """
     given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
@@ -155,7 +155,11 @@ def _staged(
 
 
 def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> dict[str, str]:
-    """Return the run parameters: the cluster's own, overridden by those the faults require, then by the user's."""
+    """Return the parameters of the simulated run.
+
+    They start as the cluster's own parameters. Parameters that the injected faults need override those, and the user's
+    parameters (`given`) override both.
+    """
     found = {"clusterName": blueprint.cluster, "clusterNamespace": blueprint.namespace, **blueprint.parameters}
     found |= {
         "enforce": str(bool(blueprint.enforce)).lower(),

@@ -117,10 +117,10 @@ class _Transcript(Journal):
 
 
 def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
-    """Run the simulated workflow's steps, restarting them after each suspension, and return the preflight decision and
-    the final result.
+    """Run the simulated workflow to its end, and return the preflight decision and the final result.
 
-    A simulated person grants each approval after APPROVED_AFTER.
+    If the run is suspended, simulated time advances to the end of the suspension and the steps start again. Each
+    approval request is granted after APPROVED_AFTER.
     """
     assert isinstance(world.cluster, Simulation)
     resumed: list[dict[str, Any]] = []

@@ -49,7 +49,10 @@ class Rehearsal(_Model):
     decision: str
     sentence: str
     reason: str = ""
-    """The same status message as in `sentence`, but without the suggested commands for pausing the rollout."""
+    """The simulated run's final status message, without the suggested commands for pausing the rollout.
+
+    The field `sentence` has the full message.
+    """
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout."""
     simulated_seconds: int

@@ -22,7 +22,10 @@ class Slot:
     was: str
     """The name of the Machine that ran on this physical server when the simulated run began."""
     now: str
-    """The name of the latest Machine on this server, which equals `was` until it is replaced."""
+    """The name of the latest Machine on this physical server.
+
+    Until the server's original Machine is replaced, this is that Machine's name.
+    """
     state: str = READY
     """The state of the latest Machine on this server, such as Ready, draining or booting."""
     down_at: float | None = None
@@ -30,7 +33,10 @@ class Slot:
     since: float = 0.0
     """The time when the server last went into or out of service."""
     before: float = 0.0
-    """The server's total seconds of downtime up to the last time that it went into or out of service (`since`)."""
+    """The server's total downtime in seconds, counted up to the time in `since`.
+
+    An outage that is still going on is not included.
+    """
 
     def down(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""

@@ -61,8 +61,10 @@ def _steps(workflow: Object) -> Iterator[Step]:
 
 
 def _marks(events: Iterable[Event]) -> Iterator[Mark]:
-    """Yield the report's timeline events: each distinct rule message once, each permit change, each start and end of a
-    machine replacement, and each failed step attempt.
+    """Yield the events to show on the report's timeline.
+
+    These are permit changes, the start and end of each machine replacement, failed step attempts and messages from
+    rules. A repeated message appears only once.
     """
     listed = set()
     for event in events:

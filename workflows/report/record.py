@@ -18,7 +18,10 @@ class Span(Document):
 
     state: State
     machine: str
-    """The name of the Machine that filled this replica during the period or, if there was none, of the previous one."""
+    """The name of the Machine that occupied this position in the pool during the period.
+
+    If the position was empty, the name of the Machine that occupied it before.
+    """
     waits_for: str
     """The reason for waiting, usually a message from Cluster API. Empty if unknown."""
     since: datetime
@@ -35,9 +38,9 @@ class Slot(Document):
     """
 
     scope: str
-    """Whether this replica's machines belong to the `control-plane` or the `workers`.
+    """The part of the cluster that this replica belongs to: `control-plane` or `workers`.
 
-    Earlier releases recorded `cluster` instead if the control plane and the workers shared one unavailability budget.
+    For a run of an earlier release, it is `cluster` if both parts shared one unavailability budget.
     """
     spans: tuple[Span, ...]
 
@@ -79,7 +82,7 @@ class Mark(Document):
     rule: str = ""
     """The ID of the rule that reported the event, as in docs/rules.md. Empty if none."""
     grave: bool = False
-    """True if the event is a failure that ended a step."""
+    """True if this timeline event is a failure that ended a Workflow step."""
 
 
 class Permit(Document):
@@ -102,7 +105,10 @@ class Replacement(Document):
     successor: str
     """The name of the new Machine. Empty if none was recorded."""
     opened_at: datetime | None
-    """The time when the run saw the old machine leave. None if an earlier run saw it, or if the event was lost."""
+    """The time when the run saw the old machine's removal begin.
+
+    None if it began during an earlier run, or if the run's event for it was lost.
+    """
     closed_at: datetime | None
     """The time when the replacement finished.
 

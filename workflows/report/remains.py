@@ -22,7 +22,7 @@ class NothingLeft(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Warned:
-    """A Kubernetes Warning Event from another controller."""
+    """A Kubernetes Event of type Warning that was reported by a controller, not by this tool."""
 
     at: datetime
     about: str

@@ -12,10 +12,12 @@ from workflows.report.record import Replacement
 
 
 def replacements(past: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
-    """Return the run's machine replacements, in the order in which they appear in its event log.
+    """Return the run's machine replacements, in the order of its event log.
 
-    Replacements inherited from an earlier run come last if they are not in that log. One that the log does not show as
-    finished is marked `left_open` if the RolloutPermit still lists it, or if the run failed and the log is complete.
+    Replacements that an earlier run began, and that are not in this log, come last.
+
+    A replacement that the log does not show as finished is marked `left_open` in two cases: the RolloutPermit still
+    lists it, or the run failed and no part of its log is missing.
     """
     found = _of_events(each for each in past.events if isinstance(each, ReplacementChanged))
     still_open = {each.name: each for each in stored.replacements if each.departed_at and each.opened_at <= ended}

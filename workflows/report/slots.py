@@ -48,8 +48,9 @@ class _Place:
         return self.changes[-1][2]
 
     def takes(self, event: MachineChanged) -> bool:
-        """Return whether the new machine in `event` can be the replacement for the machine that was removed from this
-        replica.
+        """Return whether the new machine in `event` could be the replacement for this slot's removed machine.
+
+        A slot is one replica of a pool, which an old machine and then its replacement occupy.
         """
         if self.state not in EMPTY or self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
             return False
@@ -57,9 +58,9 @@ class _Place:
         return self.state is State.ABSENT or deleting_since < (event.created or event.at)
 
     def backdate(self, at: datetime) -> None:
-        """Change the recorded time at which the old machine disappeared to the earlier time `at`.
+        """Record that the removed machine was already gone at `at`, earlier than a poll noticed it.
 
-        This is needed if the new machine was created before any poll saw that the old one was gone.
+        This is needed if its replacement was created before any poll saw that it was gone.
         """
         if self.changes and self.state is State.ABSENT and self.changes[-1][0] > at:
             self.turn(at, State.ABSENT, self.changes.pop()[2])

@@ -1,6 +1,7 @@
 """Offline detection of configuration mistakes that would keep a health check from ever passing.
 
-A run waits for a failing check without a timeout. Only certain mistakes are reported: unknown kinds are accepted.
+Such a mistake is costly, because a run waits for a failing check without a timeout. Only what is certainly wrong is
+reported, so an unknown resource kind is accepted.
 """
 
 import operator
@@ -43,8 +44,8 @@ _CLUSTER_SCOPED = {
 }
 """Well-known cluster-scoped resources, as space-separated names by API group.
 
-The lists are complete for groups without a dot in their name. Only built-in groups have such names, so an unlisted
-resource in one of them can be reported as a mistake.
+A group without a dot in its name, such as the core group, is always built into Kubernetes. For those groups the lists
+are complete, so a health check on an unlisted resource can be reported as a mistake.
 """
 
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
@@ -82,7 +83,8 @@ def valid_selector(text: str) -> str:
 def passable_query(text: str) -> str:
     """Return the PromQL query unchanged, or raise ValueError if it can never pass as a health check.
 
-    A check passes only on samples of 1. A final comparison without `bool`, such as `== 0`, may drop all such samples.
+    A check passes only if the query returns samples with the value 1. For example, a query that ends in `== 0` returns
+    only samples with the value 0, so it must use `== bool 0`.
     """
     found = None if _WEAKER_THAN_A_COMPARISON.search(text) else _FILTER.search(text)
     if found and not _COMPARISONS[found[1]](1, float(found[2])):

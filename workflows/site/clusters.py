@@ -295,7 +295,10 @@ class Cluster(Part):
     control_plane_service_account: ServiceAccount | None = None
     """Overrides the top-level `controlPlaneServiceAccount` for this cluster."""
     exempt: Exempt = Exempt()
-    """Pools that roll out without permits, and whose configuration never makes a run's preflight check fail."""
+    """Pools that are exempt from the gate: their machines are replaced without permits.
+
+    A run's preflight check never fails because of how these pools are configured.
+    """
 
     @field_validator("control_plane", "workers", mode="wrap")
     @classmethod

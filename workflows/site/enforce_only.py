@@ -1,4 +1,6 @@
-"""Keys of the config file that only enforce mode can honour."""
+"""Reject config file keys that need enforce mode, such as `soak` or `hooks`, if they apply only to clusters in watch
+mode.
+"""
 
 from collections.abc import Iterator
 from typing import Any

@@ -62,8 +62,8 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
 def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each pool in which the `afterMachine` hook `name` would get no `prepared` input.
 
-    That input is the result of a matching `beforeMachine` hook. Each item is the pool and the names of its
-    `beforeMachine` hooks.
+    That input is the result of the `beforeMachine` hook with the same name, or else of the pool's only `beforeMachine`
+    hook. Each item is the pool and the names of its `beforeMachine` hooks.
     """
     for cluster in site.enforced:
         pools = {f"pool {pool.name}": pool.hooks for _, key, pool in _pools(cluster) if key not in cluster.exempt.keys}
@@ -106,7 +106,11 @@ def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
 
 
 def require_valid_hooks(site: Any) -> None:
-    """Raise a ValidationError for each duplicate or redefined hook name, and for a phase with contradictory orders."""
+    """Raise a ValidationError if the hooks in the config file conflict.
+
+    They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
+    one phase in contradictory orders.
+    """
     errors = [
         InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
         for path, text in _mistakes(site)

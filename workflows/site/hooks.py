@@ -178,10 +178,13 @@ class Hook(Part):
 
 
 class Hooks(Part):
-    """Steps of your own, by phase. Each list runs in order."""
+    """Your own steps to run before or after a rollout, and before or after each machine.
+
+    The hooks in each list run in order.
+    """
 
     before_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
-    """Hooks that run before the first machine of a run."""
+    """Hooks that run once per run, before the first machine is removed."""
     before_machine: tuple[Hook, ...] = Field(default=(), strict=False)
     """Hooks that run before each machine is removed."""
     after_machine: tuple[Hook, ...] = Field(default=(), strict=False)

@@ -36,7 +36,7 @@ class ImageFactory(Part):
     def spec(self) -> dict[str, Any]:
         """The Image Factory schematic as a dict, without its empty fields.
 
-        The Talos provider would treat an empty list as a spec change every time that it compares the specs.
+        They are left out because the Talos provider would keep mistaking an empty list for a spec change.
         """
         return {key: value for key, value in self.model_dump(mode="json", by_alias=True).items() if value}
 

@@ -27,7 +27,10 @@ class PatchSource:
 
 @dataclass(frozen=True, slots=True)
 class PatchSources:
-    """All Talos patches of the config file, as the user wrote them. They are ignored when two Sites are compared."""
+    """All Talos patches of the config file, as the user wrote them.
+
+    This original form is ignored when two loaded configs (`Site` objects) are compared for equality.
+    """
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)
     """Each pool's Talos patches as the user wrote them, keyed by (namespace, cluster, pool)."""

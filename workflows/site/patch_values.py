@@ -1,8 +1,11 @@
 """Detect unquoted values in a Talos patch that would change when `export` writes the patch out again.
 
-This affects patches written as YAML mappings: `off`, `010` and `1.10` become `false`, `8` and `1.1`. Talos itself would
-keep the original spelling in a text field. But exporting that spelling would change the patches of existing pools and
-replace their machines, and the earlier export is not always available to detect this. So the user has to choose.
+In a patch written as a YAML mapping, `off`, `010` and `1.10` become `false`, `8` and `1.1`. Talos itself would keep the
+original spelling in a text field.
+
+`export` cannot simply keep that spelling too: the patches of existing pools would change, which replaces their
+machines. Nor can it always compare with its earlier output to detect that. So the user has to choose which value is
+meant.
 """
 
 import re

@@ -75,7 +75,8 @@ class _Patches:
         self._read: dict[tuple[int, str], PatchSource] = {}
 
     def as_text(self, pool: Node, sources: list[PatchSource]) -> Node:
-        """Return the pool with its versions converted to strings and each Talos patch replaced by its text.
+        """Return a pool's YAML from the config file, with its versions converted to strings and each Talos patch
+        inlined as text.
 
         The patches are also appended to `sources`.
         """

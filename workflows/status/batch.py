@@ -39,9 +39,10 @@ class Batch:
         return self._objects[key]
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """Send a status update straight to the API server. This is used for the dry-run test of the gate.
+        """Send a status update straight to the API server.
 
-        The cached copy of the object is dropped, so that a retry after a conflict reads it again.
+        The CLI sends such an update as a dry run, to test whether the admission policy is active. The cached copy of
+        the object is dropped, so that a retry after a conflict reads it again.
         """
         self._objects.pop((kind, namespace, body["metadata"]["name"]), None)
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)

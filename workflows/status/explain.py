@@ -79,10 +79,10 @@ def _is_wait(insight: Insight, poll: Poll) -> bool:
 
 
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
-    """Return the notices that `explain` shows while the gate blocks the rollout.
+    """Return the notices that the `explain` command shows while the gate blocks the rollout.
 
-    Empty if no action is needed from a run, an operator or a controller. The notice about the gate itself comes first,
-    because its text refers to the suggested commands by number.
+    Empty if the gate is not waiting for a run, an operator or a controller to do anything. The notice about the gate
+    itself comes first, because its text refers to the suggested commands by their number.
     """
     actionable = (each for each in of_gate(now) if each.commands)
     first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)
@@ -98,7 +98,8 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 def _waited_for(now: Situation) -> Scope | None:
     """Return which rollout `explain` describes: the control plane's or the workers'. None if both are finished.
 
-    If both are unfinished, prefer the one that a run is monitoring, then the first.
+    If both are unfinished, choose the one that a run is monitoring. If that does not decide it, choose the control
+    plane's.
     """
     scopes = [scope for scope in now.poll.scopes_with_pools if unfinished(now.poll.snapshot, (scope,))]
     return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)

@@ -59,7 +59,9 @@ class ClusterRow(Document):
 
 
 class _Once(Poller):
-    """A Poller that does not retry during an outage, because the other clusters still have to be read."""
+    """A Poller that tries each read only once, so that an API outage for one cluster does not delay
+    reading the others.
+    """
 
     def reachable(self, ask: Callable[[], T]) -> T:
         return ask()

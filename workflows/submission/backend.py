@@ -34,7 +34,10 @@ class Backend(WorkflowSource, Protocol):
 def argo_server(
     kubeconfig: str | None, context: str | None, service: "WorkflowsService | None" = None
 ) -> "ArgoServer | None":
-    """Return the Argo Server to use, or None for the Kubernetes API. An explicit choice overrides ARGO_SERVER."""
+    """Return the Argo Server to use, or None to use the Kubernetes API.
+
+    Passing a kubeconfig, a context or a service overrides the environment variable ARGO_SERVER.
+    """
     explicit = kubeconfig is not None or context is not None
     if explicit and service:
         raise Problem(Exit.USAGE, "a service and a kubeconfig or context were both given. Next: pass only one")

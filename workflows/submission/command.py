@@ -85,7 +85,7 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
 def _submitted(
     which: Which, where: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
 ) -> "Iterator[tuple[Object, Callable[[timedelta | None], Result]]]":
-    """Create a run. Yield it, and a function that waits for its result."""
+    """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result."""
     from workflows.submission import workflow as runs
     from workflows.submission.backend import argo_server
 

@@ -50,10 +50,11 @@ class Turn:
 
 
 def in_order(targets: Sequence[Target], roll: Callable[[Turn], Result]) -> list[Turn]:
-    """Roll out the target clusters in order, and stop at the first that does not succeed.
+    """Roll out the target clusters in order, and stop at the first that does not succeed. Return the state and result
+    of every target.
 
-    Return a Turn (one cluster's state and result) for every target. `roll` submits a run, records its name in the Turn,
-    and waits for its result.
+    The function `roll` handles one cluster: it submits a run, stores the run's name in its argument, and waits for the
+    result.
     """
     turns = [Turn(target) for target in targets]
     for turn in turns:

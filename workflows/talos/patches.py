@@ -88,7 +88,8 @@ def faults(document: Node, talos_version: str) -> Iterator[Fault]:
 def _part(document: Node, known: bool) -> Iterator[Fault]:
     """Yield the errors in a Talos strategic merge patch.
 
-    `known` means that FIELDS is complete for the pool's Talos version, so that any other field is an error.
+    `known` is true if this tool has the complete list of config fields (FIELDS) for the pool's Talos version. A field
+    that is not on the list is then an error.
     """
     keys = document.entries()
     if not keys:

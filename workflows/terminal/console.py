@@ -48,7 +48,11 @@ def say(text: str, *, bold: bool = False) -> None:
 
 
 def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool = False) -> None:
-    """Print a result to stdout in the requested format. `table` and `name` are the texts for those two formats."""
+    """Print a result to stdout in the format that `output` selects.
+
+    JSON and YAML are generated from `document`. For the table and name formats, the text in `table` or `name` is
+    printed.
+    """
     if output is Output.JSON:
         text = json.dumps(document, indent=2, ensure_ascii=False)
     elif output is Output.YAML:

@@ -50,9 +50,10 @@ _OWN_DEFAULT = {
 
 @dataclass(frozen=True, slots=True)
 class Which:
-    """The command-line options that select a cluster's rollout.
+    """The command-line options that select the cluster whose rollout a command works on.
 
-    Each field is one flag, except `given`, which collects the flags for run parameters.
+    Each field is one flag, such as `--kubeconfig`. The exception is `given`, which holds all the flags that set run
+    parameters, such as `--cluster`.
     """
 
     given: dict[str, str]

@@ -12,9 +12,9 @@ _VERBS = (
     "stop|submit|verify|watch"
 )
 OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_VERBS})(?![\w-]))"
-"""Regex for the program name at the start of a `capi-rollout` command in a message.
+"""Regex that finds the program name in a suggested command, such as `capi-rollout` in `capi-rollout status`.
 
-A subcommand must follow, because objects and folders have that name too.
+It matches only before a subcommand, because some Kubernetes objects and folders are named `capi-rollout` too.
 """
 
 

@@ -71,7 +71,10 @@ def _usage(text: str) -> Problem:
 
 
 def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
-    """Return the folder to verify and the files to report on (empty for all). Raises Problem."""
+    """Return the folder to verify and the files to report on. An empty set of files means all of them.
+
+    Raise Problem, a usage error, if the paths on the command line are invalid.
+    """
     for path in paths:
         if not path.exists():
             raise _usage(f"{path}: no such file or folder. Next: capi-rollout verify .")

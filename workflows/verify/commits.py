@@ -28,8 +28,9 @@ class Commit:
         self._take(repository, commit if name == tip else repository.common(commit, tip), "")
 
     def _take(self, repository: Repository, commit: str, prefix: str) -> None:
-        """Add a commit's files to this object's file list, including those of checked-out submodules at their pinned
-        commits.
+        """Index the files of a git commit so that they can be read by path.
+
+        The files of checked-out submodules are included, as of the commits at which they are pinned.
         """
         self.changed |= {prefix + name for name in repository.changed(commit)}
         for name, entry in repository.tree(commit).items():

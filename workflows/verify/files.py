@@ -138,14 +138,18 @@ def _walked(top: str, *, dots: bool = False) -> Iterator[str]:
 
 
 class Without:
-    """A wrapper around `Files` that hides excluded files from folder listings. They can still be read by path."""
+    """A view of the repository's files that leaves excluded and git-ignored files out of folder listings.
+
+    Those files can still be read by path.
+    """
 
     def __init__(
         self, files: Files, folder: str, patterns: tuple[str, ...], in_git: Callable[[str], bool] = lambda path: True
     ) -> None:
         """Hide the paths that match `patterns`, and those that git ignores, from the listings of `files`.
 
-        `in_git` returns False for a git-ignored path. It is not used if git ignores `folder` itself.
+        The function `in_git` returns False for a git-ignored path. If git ignores the whole `folder`, git-ignored paths
+        are not hidden.
         """
         self._files = files
         self._folder = folder

@@ -17,9 +17,10 @@ from workflows.verify.files import Folders, trail_of
 LINK, SUBMODULE = "120000", "160000"
 """The git file modes of a symlink and of a submodule."""
 OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
-"""Environment variables that git sets for its hooks.
+"""Environment variables that git sets when it runs a hook, such as pre-commit.
 
-In another folder they are invalid or point to the wrong repository.
+`verify` removes them before it calls git. If git ran with them in a different folder, they would be invalid or point to
+the wrong repository.
 """
 OFFLINE = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
 ENCRYPTED = (b"\0GITCRYPT", b"U2FsdGVkX1")

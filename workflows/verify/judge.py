@@ -38,8 +38,8 @@ Rule = Callable[[Tree], Iterator[Finding]]
 def broken(tree: Tree) -> Iterator[Finding]:
     """Yield the repository's kustomize build errors and YAML parse errors.
 
-    Manifests that no GitOps tool applies are checked in a separate pass. If there are any, errors in unused files are
-    reported in that pass.
+    `verify` first checks the manifests that Argo CD or Flux deploys, and then those that nothing deploys. A parse error
+    in a file that no build uses is reported with the second group, or with the first if the second is empty.
     """
     for applier in tree.subjects:
         yield from applier.problems
@@ -68,7 +68,9 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     broken,
 )
 OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.unlisted)
-"""Rules that check files as written, regardless of what applies them."""
+"""The rules that check each file as it is written, whether or not an Argo CD Application or Flux Kustomization applies
+it.
+"""
 OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned)
 NOBODY = "; nothing in this tree applies it"
 
@@ -119,7 +121,10 @@ class Report:
 
 
 def judge(folder: str, options: Options | None = None) -> Report:
-    """Verify the tree at the folder. Raises BadSettings, TooMany."""
+    """Run all `verify` rules on the GitOps repository in `folder`, and return the report.
+
+    Raises BadSettings for an invalid settings file, and TooMany if the repository exceeds a resource limit.
+    """
     options = options or Options()
     repository: Repository | None = None
     with suppress(NoCommit):
@@ -197,7 +202,10 @@ def _judged(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
 
 
 def _in_order(found: list[Finding]) -> list[Finding]:
-    """Sort and deduplicate findings, preferring errors. A shared base produces the same finding in each overlay."""
+    """Sort the findings and remove duplicates. If one is both an error and a warning, keep the error.
+
+    Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.
+    """
     unique: dict[tuple[object, ...], Finding] = {}
     for each in sorted(dict.fromkeys(found), key=lambda each: each.level is Level.WARNING):
         unique.setdefault((each.rule, each.place, each.object, each.text.removesuffix(NOBODY)), each)

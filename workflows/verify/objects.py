@@ -52,7 +52,7 @@ JUDGED = (
     EVENT_SOURCE,
     SENSOR,
 )
-"""The kinds that `verify` checks. A repository without any of them counts as not verified."""
+"""The Kubernetes kinds that `verify` checks. If a repository has none of them, there is nothing to verify."""
 _JUDGED = {(kind.group, kind.name) for kind in JUDGED}
 
 ANY_NAMESPACE = ""

@@ -52,20 +52,21 @@ class Tree:
     """Folders with a kustomization."""
     charts: Charts
     templates: set[str]
-    """Files of charts that are not YAML until they are rendered."""
+    """The paths of the Helm charts' template files, which are not valid YAML until they are rendered."""
     appliers: list[Applier] = field(default_factory=list)
     elsewhere: list[Elsewhere] = field(default_factory=list)
     subjects: list[Applier] = field(default_factory=list)
     """The Argo CD Applications, Flux Kustomizations and plain folders whose objects `verify` is checking.
 
-    A checked object may refer to an object that none of them deploys.
+    These objects may refer to other objects in the repository, which are not being checked.
     """
     reached: bool = True
-    """Selects the manifests to check: True for those that Argo CD or Flux deploys, False for those that nothing
-    deploys.
+    """Which manifests `verify` checks in this view of the repository.
+
+    If True, it checks those that Argo CD or Flux deploys. If False, it checks those that nothing deploys.
     """
     in_git: Callable[[str], bool] = lambda path: True
-    """A predicate that is False for git-ignored paths."""
+    """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
     is_open: Callable[[str], bool] = lambda path: True
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
     _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
@@ -92,21 +93,21 @@ class Tree:
         return [(applier, item) for applier in self.subjects for item in applier.objects]
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """Return the objects that a reference by name may point to: those with this name for which the predicate
-        `means` is true.
+        """Return the objects that a reference to `name` may point to. Only objects for which `means` returns true are
+        considered.
 
-        Prefer objects applied by the same Application, Kustomization or folder (`applier`). If there are none, prefer
-        objects applied to the same cluster.
+        Prefer those applied by the same Application, Kustomization or folder (`applier`). If there are none, prefer
+        those applied to the same cluster.
         """
         named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
         own = [each for each in named if each[0] is applier]
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return the objects that this Application's or Kustomization's manifests could refer to, grouped by the
-        function `by`.
+        """Return the objects that the manifests of this Application or Kustomization could refer to. The function `by`
+        gives the key under which each object is grouped.
 
-        If the manifests are deployed, objects that nothing deploys are left out. The result is cached, because there
+        Manifests that are deployed can refer only to objects that are deployed too. The result is cached, because there
         may be a thousand clusters.
         """
         if (by, applier.reached) not in self._groups:
@@ -136,12 +137,18 @@ class Tree:
         return replace(self, subjects=[each for each in self.appliers if each.reached is reached], reached=reached)
 
     def governed(self, path: str) -> bool:
-        """Return whether the file is below a kustomization, and so is applied only if one lists it."""
+        """Return whether the file's folder or one of its parents has a kustomization.
+
+        Such a file is applied only if a kustomization lists it.
+        """
         return any(folder in self.kustomized for folder in folders_above(path, self.folder))
 
 
 def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
-    """Read everything at and below the folder, and what its kustomizations use outside of it. Raises TooMany."""
+    """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
+
+    Raises TooMany if the repository exceeds a size limit.
+    """
     files = list(sources.files.under(folder))
     charts = Charts(files, helm, top or folder, sources.files)
     templates = {path for path in files if charts.is_template(path)}
@@ -181,8 +188,8 @@ def _bring_appliers(tree: Tree) -> bool:
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     """Yield all Applications, Kustomizations, HelmReleases and plain folders that apply objects in the repository.
 
-    Manifests that no Argo CD or Flux object refers to are assumed to be applied too. The exception is a repository that
-    fully shows how its clusters are deployed.
+    Manifests that no Argo CD or Flux object refers to are assumed to be applied too. That is not assumed if Argo CD or
+    Flux objects in the repository deploy its Clusters or pools, and `verify` could read all such objects.
     """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
@@ -221,11 +228,11 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Decide whether a folder or kustomization that nothing refers to counts as deployed, and yield it with the answer
-    in `reached`.
+    """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
 
-    It normally does not count if `known` is true, which means that the repository shows what deploys its machine pools.
-    Each clusterctl template in the folder is yielded separately, and never counts as deployed.
+    `known` is true if the repository shows which Argo CD or Flux objects deploy its machine pools. An unreferenced
+    folder is then normally assumed to be unused. Each clusterctl template in the folder is yielded separately, and
+    never counts as deployed.
     """
     build = applier.builds[0]
     open_ = [item for item in build.objects if PLACEHOLDER in item.name]

@@ -37,7 +37,10 @@ def read_text(path: Path) -> str:
 
 
 def parse(text: str, path: str, before: int = 0) -> list[Node]:
-    """Return the documents of a text that starts after line `before` of its file. Raises NotYaml, OverLimit."""
+    """Parse `text` into YAML documents. Raises NotYaml or OverLimit.
+
+    `before` is the number of lines that precede the text in its file, and is added to the line numbers.
+    """
     start, budget = Place(path, before + 1), Budget()
     budget.left = MAX_VALUES
     try:

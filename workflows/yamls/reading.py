@@ -57,10 +57,10 @@ class Budget:
 
 
 def documents(text: str, path: str, before: int = 0, budget: Budget | None = None) -> Iterator[Node]:
-    """Yield the non-empty documents in a text that starts after line `before` of its file.
+    """Yield the non-empty YAML documents in `text`. `before` is the number of lines that precede the text in its file.
 
-    Raises NotYaml at the first invalid document, after yielding the earlier ones. Also raises TooMany, and
-    RecursionError beyond LEVELS.
+    Raises NotYaml at the first invalid document, after yielding the earlier ones. Raises TooMany if a size limit is
+    exceeded, and RecursionError if a document is nested more than LEVELS deep.
     """
     budget = budget or Budget()
     try:

@@ -38,8 +38,8 @@ def _names(permit: Permit, target: Machine | MachineSet) -> bool:
 def _is_spent_by_update(permit: Permit, machine: Machine) -> bool:
     """Return whether an in-place update has used up the permit.
 
-    A Machine survives an in-place update, so its permit could be used twice. To prevent that, the admission policy
-    ignores a permit that was granted before the Machine's Updating condition last changed.
+    An in-place update does not delete the Machine, so the same permit could allow a second update. The admission policy
+    prevents that: it ignores a permit once the Machine's Updating condition has changed after the grant.
     """
     changed = machine.update_changed_at
     return changed is not None and permit.granted_at is not None and changed >= permit.granted_at
@@ -143,7 +143,9 @@ def unavailable(poll: Poll, pool: Pool, proposed: Iterable[Permit] = ()) -> int:
 
 
 def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
-    """Return whether the machine's removal can be attributed to this permit."""
+    """Return whether this permit covers the machine's removal: it names the Machine, or it names the Machine's
+    MachineSet and that set was scaled down within the permit's limit.
+    """
     if _is_spent_by_update(permit, machine) and not machine.updating and machine.scope is Scope.CONTROL_PLANE:
         return False
     return _names(permit, machine) or any(
@@ -167,7 +169,11 @@ def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
 
 
 def unpermitted(snapshot: Snapshot) -> list[Machine]:
-    """Return the machines being removed without a permit, override, worker scale-down or provider remediation."""
+    """Return the machines that are being removed although no permit or operator override allowed it.
+
+    Two kinds of removal are expected without a permit, and are left out: a scale-down of workers, and the control-plane
+    provider's own remediation of an unhealthy machine.
+    """
     return [
         machine
         for pool in snapshot.pools

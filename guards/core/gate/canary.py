@@ -21,9 +21,10 @@ def settings(poll: Poll, pool: Pool) -> Canary:
 
 
 def approval(poll: Poll, pool: Pool, _removal: Removal) -> Iterator[Wait]:
-    """Yield a wait if the pool's next removal needs a manual approval that has not been given.
+    """Yield a reason to wait if the pool's next machine removal needs a manual approval that has not been given.
 
-    The required approvals are derived only from the Machines, so a new pod or run cannot miss one.
+    Whether an approval is needed is worked out from the Machines alone, and not from stored state. A restarted pod or a
+    new run therefore cannot skip one.
     """
     if not poll.parameters.canary:
         return
@@ -51,8 +52,8 @@ def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
 def leads(poll: Poll, single: Pool, later: Pool) -> bool:
     """Return whether `single` is a one-machine pool that was updated before the pool `later`.
 
-    A manual approval can be due after a pool's first machine. `single` has no second machine to hold back, so `later`
-    must wait for that approval.
+    This matters if a pool needs a manual approval after its first machine. Normally the pool's second machine waits for
+    that approval. `single` has no second machine, so the pool `later` waits for it.
     """
     if single.replicas != 1:
         return False

@@ -15,10 +15,10 @@ from guards.shared.check_specs import Check, decode
 from guards.shared.durations import format_duration
 
 ROUTINE = "routine"
-"""The notification key that all routine waits share, so that they cause only one notification.
+"""The key under which all routine delays are notified, so that together they cause only one notification.
 
-A wait is routine if a hook has yet to finish, or if a health check has no result yet or passes but has not yet done so
-for `stableFor`.
+A delay is routine in three cases: a hook has not finished, a health check has no result yet, or a health check passes
+but its `stableFor` period is not over.
 """
 SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
 """How long Kubernetes may take to mark a failed Node as not Ready. A health check may notice the failure sooner.

@@ -28,10 +28,10 @@ def skips_the_queue(poll: Poll, removal: Removal) -> bool:
 
 
 def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the other unfinished replacements that can delay this removal, because only a limited number may be in
-    progress.
+    """Return the replacements of other machines that are still in progress and can delay this removal.
 
-    A replacement counts if its own pool or `pool` has a soak time, a health check or a per-machine hook.
+    Only a limited number of replacements may be in progress at once. That limit applies only if `pool`, or the other
+    machine's pool, has a soak time, a health check or a per-machine hook.
     """
     others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
     guarded = is_guarded(poll, key_of(pool))
@@ -39,10 +39,10 @@ def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacemen
 
 
 def holding(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the unfinished replacements that this removal must wait for.
+    """Return the unfinished machine replacements that this removal must wait for.
 
-    Only a limited number of replacements may be in progress at once (`most_open`). The list is empty if this removal
-    would not exceed that limit.
+    The list is empty if the removal stays within the limit on concurrent replacements. That limit is
+    `maxConcurrentUnavailable`, or 1 if per-machine hooks are configured.
     """
     others = counted_against(poll, pool, removal)
     return others if len(others) + len(with_data(removal)) > most_open(poll) else []
@@ -57,10 +57,10 @@ def with_data(removal: Removal) -> list[Machine]:
 
 
 def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for each soak period that must end before this machine may be removed.
+    """Yield a delay for each soak period that must end before this machine may be removed.
 
-    These are the soaks of the earlier replacements that block the removal. The machine must also finish its own soak if
-    it is itself a new machine whose Node is Ready but that is not available yet.
+    Usually these are the soaks of the machines that were replaced earlier. If the machine to remove is itself new, with
+    a Ready Node but not yet available, its own soak must end too.
     """
     for record in holding(poll, pool, removal):
         yield from soak_of(poll, record)
@@ -71,10 +71,10 @@ def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield the reasons to delay this removal until `afterMachine` hooks have finished.
+    """Yield a reason to delay this machine removal for each replacement whose `afterMachine` hooks have not finished.
 
-    Two sets of hooks count: those of unfinished replacements that block the removal, and those of the earlier
-    replacement that created the machine to be removed.
+    Only two kinds of replacement count: an unfinished one that blocks this removal, and the one that created the
+    machine that is now to be removed.
     """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
@@ -83,13 +83,18 @@ def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_before(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for the hooks that must succeed before each of the removal's machines is removed."""
+    """Yield a reason to wait for each machine in this removal whose hooks must still succeed before
+    it may be removed.
+    """
     for machine in with_data(removal):
         yield from wait_for(lacking(poll, key_of(pool), machine.name))
 
 
 def health_checks(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a wait for each check that has not passed for long enough, the failing ones first."""
+    """Yield a reason to delay this machine removal for each health check that has not passed for long enough.
+
+    Failing checks come before those that pass but must keep passing for longer.
+    """
     found = list(check_waits(poll, pool, removal.machines, broken=removal.loss is Loss.BROKEN))
     if pool.scope is Scope.CONTROL_PLANE and any(map(is_failing, found)):
         yield from _cycle(poll, removal)
@@ -127,10 +132,10 @@ def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> dat
 
 
 def _is_scale_up(poll: Poll, machine: Machine) -> bool:
-    """Return whether the machine was recently added to a pool that is not being rolled out.
+    """Return whether the machine was recently added, during this run, to a pool that is not being rolled out.
 
-    Such a machine does not restart the `stableFor` period of other pools' health checks. Otherwise an autoscaler could
-    delay the rollout forever.
+    A new machine normally restarts the `stableFor` period for which health checks must pass. Such a machine does not
+    restart it for other pools, because an autoscaler could then delay the rollout forever.
     """
     rolled = {(pin.scope, pin.name) for pin in poll.memory.pinned.values() if not pin.idle}
     during_the_run = machine.created_at >= poll.memory.started_at + poll.snapshot.server_ahead

@@ -84,7 +84,8 @@ def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
 def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, set[str]]:
     """Return each PodDisruptionBudget problem that blocks a drain, with the names of the affected Nodes.
 
-    `pods` must cover whole namespaces.
+    `pods` must include all pods of the budgets' namespaces, because each budget is evaluated over all the pods that it
+    selects.
     """
     found: dict[Obstacle, set[str]] = {}
     refusals = {str(each): _refusal(each, [pod for pod in pods if each.selects(pod)]) for each in budgets}
@@ -103,10 +104,10 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
 
 
 def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
-    """Yield precondition results for the machines whose drain a PodDisruptionBudget would block.
+    """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
 
-    If one problem blocks several Ready machines, it is reported only for the first. Machines that are not Ready each
-    get their own result.
+    If the same problem blocks several Ready machines, only the first of them is reported. Every blocked machine that is
+    not Ready is reported.
     """
     for each in sorted(found, key=lambda each: (each.budget, each.cause)):
         stopped = [machine for machine in drained if machine.node in found[each]]
@@ -131,7 +132,10 @@ def _allows_now(budget: Budget) -> bool:
 
 
 def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
-    """Return why the budget would allow no eviction if all its pods were healthy."""
+    """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
+
+    None if it would allow one.
+    """
     name, describe = str(budget), f"run kubectl -n {budget.namespace} describe pdb {budget.name}"
     if _allows_now(budget):
         return None

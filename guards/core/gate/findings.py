@@ -1,4 +1,6 @@
-"""Status findings about the gate: which removals are held, which are next, and where an operator must act."""
+"""Report the gate's state for the log and `status`: which machine removals are blocked, which come next, and where an
+operator must act.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -59,9 +61,9 @@ def summary(poll: Poll) -> str:
 
 
 def _further_waits(poll: Poll) -> list[Finding]:
-    """Return status findings for pending waits, such as soaks and approvals.
+    """Return a status message for each delay that the run is still waiting out, such as a soak time or an approval.
 
-    Each pool's first wait is left out, because the pool's own status line already shows why its next removal is held.
+    Each pool's first delay is left out, because the pool's own status line already shows it.
     """
     closing = (each for each in poll.memory.waits if not each.before)
     later = (replace(each, command="") for turn in plan(poll) for each in turn.waits[1:])  # too early for a command
@@ -104,7 +106,9 @@ def repairs(poll: Poll) -> Iterator[Finding]:
 
 
 def manual_repairs(poll: Poll) -> Iterator[Finding]:
-    """Yield instructions for the unavailable machines that stay until an operator annotates or deletes them."""
+    """Yield repair instructions for unavailable machines that will not be replaced until an operator annotates or
+    deletes them.
+    """
     for turn in plan(poll):
         going = {m.uid for removal in turn.removals if removal.free for m in removal.machines}
         machines = living(poll.snapshot.machines_in(turn.pool))

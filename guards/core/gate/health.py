@@ -51,9 +51,10 @@ def is_broken(machine: Machine, poll: Poll) -> bool:
 
 
 def is_degraded(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is unavailable although its Node may be serving.
+    """Return whether the machine is unavailable although its Node may still be running workloads.
 
-    That covers pressure, readiness gates, infrastructure conditions, and a Node that Cluster API cannot find.
+    Examples are a Node under memory or disk pressure, an unmet readiness gate, a failing infrastructure condition, and
+    a Node that Cluster API cannot find.
     """
     if not is_down(machine, poll):
         return False

@@ -39,9 +39,9 @@ class Request:
     pool: Pool
     removal: Removal
     claimed: Mapping[str, int]
-    """How many machines of the unavailability budget each pool is using, by pool UID.
+    """The number of machines in each pool that count against the unavailability budget, by pool UID.
 
-    A pool that comes earlier in the rollout counts as using at least one, so that a later pool cannot overtake it.
+    A pool that is earlier in the rollout order counts at least one, so that a later pool cannot overtake it.
     """
     allowed: tuple[tuple[Pool, Removal], ...] = ()
     """The other machine removals that have already been allowed during this poll, as (pool, removal) pairs."""
@@ -90,9 +90,9 @@ def _health_unknown(request: Request) -> Iterator[Finding]:
 
 
 def _quorum(request: Request) -> Iterator[Finding]:
-    """Block a control-plane removal unless all other members are healthy and none of them is being removed.
+    """Block the removal of a control-plane machine unless all other etcd members are healthy and none is being removed.
 
-    This applies regardless of the budget.
+    This protects etcd quorum, so it applies however many machines the budget allows to be unavailable.
     """
     poll, pool = request.poll, request.pool
     if pool.scope is not Scope.CONTROL_PLANE:
@@ -117,10 +117,10 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """Withhold the permit if the pool would lose availability when this permit and an earlier one are both used.
+    """Withhold the permit if using both it and an earlier permit would make more of the pool's machines unavailable.
 
-    Only removals that are harmless to availability on their own are checked here. An example is removing a machine that
-    is already broken.
+    This check applies only to a removal that by itself costs no availability, such as removing a machine that is
+    already broken.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
@@ -164,9 +164,10 @@ def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
-    """Return whether the worker pool got a new template during this run and has outdated Ready machines.
+    """Return whether the worker pool got a new machine template during this run and has outdated Ready machines.
 
-    Only a new run may replace those machines. The same commit may also change the control plane, which must go first.
+    Only a new run may replace those machines. The commit that changed the template may also have changed the control
+    plane, which must be rolled out before the workers.
     """
     pinned = poll.memory.pinned
     if pool.scope is not Scope.WORKERS or not pinned or pool.from_topology:
@@ -178,8 +179,9 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
 def _template_changed(request: Request) -> Iterator[Finding]:
     """Withhold permits from a worker pool whose template changed during this run.
 
-    The same Git commit may also change the control plane, which must roll out first. But Argo CD may apply that change
-    later, in another sync wave. The topology controller has no such risk, because it changes the control plane first.
+    The same Git commit may also change the control plane, which must roll out first, and Argo CD may not have applied
+    that change yet (it can be in a later sync wave). Pools that come from a ClusterClass are not affected, because
+    Cluster API's topology controller changes the control plane first.
     """
     poll = request.poll
     if has_new_template(poll, request.pool):
@@ -231,7 +233,8 @@ def _budget(request: Request) -> Iterator[Finding]:
 def _repairs_first(request: Request) -> Iterator[Finding]:
     """Block this removal while another pool is allowed to replace an unavailable machine.
 
-    That repair goes first. Allowing this removal too would get the repair's permit revoked before it is used.
+    The unavailable machine goes first. If this removal were allowed too, the run would have to revoke the other pool's
+    permit before it was used.
     """
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
@@ -241,19 +244,19 @@ def _repairs_first(request: Request) -> Iterator[Finding]:
 def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
     """Block the removal of a broken machine if this poll already allowed removing another machine that may hold data.
 
-    Only one broken machine at a time may be replaced out of order. In later polls, its replacement record blocks the
-    others.
+    A broken machine may be replaced ahead of the normal order, but only one at a time. From the next poll on, the
+    others are blocked because the first machine's replacement is recorded as unfinished.
     """
     if earlier := [m for _, each in request.allowed for m in with_data(each)]:
         yield Finding("replacement", f"the replacement of {names(earlier)} comes first")
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Withhold the permit for a degraded worker (unavailable, but not clearly broken) until the control plane has
-    rolled out.
+    """Make a degraded worker wait for its permit until the control plane has rolled out. Degraded means unavailable,
+    but not clearly broken.
 
-    If the control plane and the workers share a budget, wait only until the control plane is healthy. Its rollout could
-    not start in that case, because the unavailable worker uses up the budget.
+    If the control plane and the workers share one budget, the worker waits only until the control plane is healthy. The
+    unavailable worker uses up that budget, so the control plane's rollout could never start.
     """
     poll = request.poll
     if poll.parameters.budget_scope is not BudgetScope.CLUSTER:
@@ -265,8 +268,8 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 def _open_replacement(request: Request) -> Iterator[Finding]:
     """Block the removal if too many machine replacements would then be unfinished at once.
 
-    No finding is yielded for an unfinished replacement whose new machine is already available. That one only waits for
-    its soak time and health checks, which delay the removal separately.
+    An earlier replacement does not block the removal here once its new machine is available. Its remaining soak time
+    and health checks are enforced by separate rules.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))
@@ -303,8 +306,7 @@ def _about_to_remove(request: Request) -> Iterator[Pool]:
     """Yield the pools that could remove a machine at any moment, because a manual override lets them do so without a
     permit.
 
-    A pool that is already replacing a machine is skipped, because its replacement record already accounts for that
-    machine.
+    A pool that is already replacing a machine is left out, because that replacement is tracked and counted separately.
     """
     poll = request.poll
     busy = {each.pool for each in open_replacements(poll) if each.available_at is None}

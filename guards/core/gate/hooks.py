@@ -31,14 +31,17 @@ def most_open(poll: Poll) -> int:
 
 
 def round_of(poll: Poll, machine: str) -> Round | None:
-    """Return the unfinished round (group of Workflow steps) for this machine's replacement, or None."""
+    """Return the record of the Argo steps that run this machine's hooks and display its progress in the UI.
+
+    None if the machine has no such steps, or if they have finished.
+    """
     return next((each for each in poll.memory.rounds if each.machine == machine and not each.finished), None)
 
 
 def calling_rounds(poll: Poll) -> list[Round]:
-    """Return the unfinished rounds that are at a stage that runs hooks.
+    """Return the machine replacements that are now running the hooks before or after a machine's removal.
 
-    A round is the group of Workflow steps for one machine's replacement.
+    Each is returned as a Round: the Argo steps that run one machine's hooks and display its progress in the UI.
     """
     return [each for each in poll.memory.rounds if each.stage.runs_hooks and not each.finished]
 
@@ -120,10 +123,11 @@ def departure_of(poll: Poll, name: str) -> Departure:
 
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
-    """Return the replacement record with an updated list of the `afterMachine` hook calls that are still pending.
+    """Return the replacement record with an updated list of the machines whose `afterMachine` hooks have yet to
+    succeed.
 
-    A call's input is stored in the record when the permit is granted. It is removed once the hooks have succeeded for
-    that Machine.
+    The values to pass to those hooks are stored in the record when the machine's permit is granted. They are removed
+    once the hooks have succeeded.
     """
     if not hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
         return replace(record, permitted=None, pending=())
@@ -145,8 +149,8 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
     """Return the name of the Machine whose removal has just started, or "" if it needs no `afterMachine` hooks.
 
-    A new Machine that was never Ready needs none, because it leaves nothing to clean up. One that disappeared between
-    two polls without a permit may have been Ready, so it does need them.
+    A new Machine that was never Ready needs no hooks, because it leaves nothing to clean up. But if it disappeared
+    between two polls without a permit, it may have become Ready unobserved, so its hooks do run.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -157,12 +161,12 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 
 
 def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
-    """Return the values to pass to the `afterMachine` hooks of the Machine that is about to be removed, or None if
-    there are none.
+    """Return the inputs for the `afterMachine` hooks of the Machine that is about to be removed, or None if there are
+    none.
 
-    The values include the results of its `beforeMachine` hooks. If the Workflow no longer provides those results, keep
-    the values that were `stored` earlier. This happens if a controller uses a revoked permit after the Workflow steps
-    for that machine have ended.
+    The inputs include the results of the Machine's `beforeMachine` hooks. Those results are no longer available from
+    the Workflow if a controller uses a revoked permit after the Argo steps for that machine have ended. In that case,
+    return the inputs that were saved earlier, `stored`.
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name

@@ -57,9 +57,10 @@ class _Demand:
 def host_outcomes(
     snapshot: Snapshot, pool: Pool, inventory: Inventory, waivers: Collection[str] = ()
 ) -> Iterator[Outcome]:
-    """Yield the pool's unmet host preconditions: `host-match`, `host-power` and `host-contention`.
+    """Yield the reasons why the pool's new machines might not get a bare-metal host.
 
-    The pool must have a template in the inventory.
+    Each is an unmet precondition: `host-match`, `host-power` or `host-contention`. The caller must ensure that
+    `inventory.templates` has an entry for the pool.
     """
     if unknown := inventory.templates[str(pool)].unknown:
         yield Outcome("host-match", Status.UNKNOWN, str(pool), pool.name, unknown)
@@ -147,7 +148,8 @@ def _claims(
     """Return two lists of machines that are waiting for a bare-metal host: those in this Cluster, and those in other
     Clusters.
 
-    `own` describes the pool that is being checked. That pool's machines appear in the first list with an empty name.
+    `own` describes the pool whose host supply is being checked. In the first list, the entries for that pool can be
+    recognized by their empty machine name.
     """
     local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
     for each in demands:  # replicas count even before their Machines exist
@@ -179,9 +181,10 @@ def _serve(claims: Iterable[Claim], hosts: set[str], wanted: frozenset[str]) -> 
 def _unmet(
     own: _Demand, others: list[_Demand], claims: list[Claim], supply: set[str], waivers: Collection[str]
 ) -> list[_Fault]:
-    """Return the reasons why the pool's new machines may get no bare-metal host.
+    """Return the reasons why the pool's new machines may get no bare-metal host, or an empty list if there are enough
+    hosts.
 
-    Empty if enough spare hosts remain after every other machine that needs a host has taken one.
+    This assumes the worst case: every other machine that needs a host takes one first.
     """
     left = set(supply)
     rivals = [claim for claim in _serve(claims, left, own.accepted) if claim.name]

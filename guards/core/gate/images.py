@@ -41,7 +41,9 @@ class Image:
 
     @property
     def name(self) -> str:
-        """Return the name that identifies this image in a precondition waiver (`RULE/NAME`)."""
+        """Return the NAME by which a user refers to this image when waiving a precondition for it, in the form
+        `RULE/NAME`.
+        """
         return re.sub(r"[^-A-Za-z0-9._/]", "-", self.label.rpartition("://")[2])[:320]
 
 
@@ -82,9 +84,9 @@ def at_url(url: str) -> Image:
 
 
 def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable[str]) -> Image:
-    """Return the Image for a container reference, with its manifest URLs at the mirrors and the registry.
+    """Return an Image with the URLs at which to look up a container image: first at its mirrors, then at its registry.
 
-    `private` names the hosts that have credentials or TLS settings of their own.
+    `private` lists the hosts that need credentials or special TLS settings. The lookup skips them.
     """
     if not (match := _REFERENCE.fullmatch(reference)):
         return Image("(reference not shown)", (Problem(Status.FAILED, "it is not a valid image reference"),))

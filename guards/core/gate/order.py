@@ -12,7 +12,10 @@ from guards.core.poll import Poll
 from guards.parameters import Scope
 
 MARKED, UPDATING, UNHEALTHY, HEALTHY = 80.0, 75.0, 50.0, 20.0
-"""Cluster API's deletion priorities."""
+"""The priorities by which Cluster API picks the Machine to delete from a MachineSet. The highest is deleted first.
+
+MARKED is for a Machine with the `delete-machine` annotation.
+"""
 SKIPPED = -1.0
 TEN_DAYS = 864_000
 MARGIN = 1e-9

@@ -24,7 +24,7 @@ from guards.parameters import Scope
 FINAL = frozenset({"hold", "new-run", "cycle", "no-window", "scale-down", *NEEDS_COMMIT})
 """The IDs of the rules that withhold a permit for a reason that waiting cannot resolve.
 
-Such a rule ends the run, so that the next run gets the mutex.
+Such a rule ends the run. Otherwise the run would keep the cluster's Argo mutex, and no other run could start.
 """
 
 
@@ -48,9 +48,10 @@ class Turn:
 
 
 def plan(poll: Poll) -> tuple[Turn, ...]:
-    """Return the plan (a Turn) of each pool that still has machines to remove, in rollout order.
+    """Return which machine removals are allowed now and why the others must wait, for each pool that still has machines
+    to remove.
 
-    Empty in watch mode.
+    The pools are in rollout order. Empty in watch mode.
     """
     return poll.once(_plan) if poll.parameters.enforce else ()
 
@@ -98,11 +99,10 @@ def _turn(
 
 
 def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
-    """Return the failed preconditions that may explain why a machine removal is blocked. Empty while a machine is being
-    replaced.
+    """Return the failed preconditions that may be the underlying reason why a machine removal is blocked.
 
     For example, if a pool's template is missing, its controller creates no MachineSet and updates no status. The
-    removal would then stay blocked forever.
+    removal would then stay blocked forever. The result is always empty while any machine is being replaced.
     """
     if hold.rule not in ("order", "unknown") or _is_replacing(poll):
         return []
@@ -123,8 +123,8 @@ def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
 def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
     """Map each MachineDeployment that has one of these permits to the name of its up-to-date MachineSet.
 
-    While the permit is pending, the admission policy stops the MachineDeployment from switching to any other
-    MachineSet.
+    Until the permit is used or revoked, the admission policy lets no other MachineSet become that MachineDeployment's
+    latest revision.
     """
     uids = {permit.uid for permit in permits}
     pools = (pool for pool in poll.snapshot.pools if any(each.uid in uids for each in pool.sets))
@@ -134,8 +134,8 @@ def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
 def has_repairs(poll: Poll) -> bool:
     """Return whether the run has work to do even if the unavailability budget is used up.
 
-    There are three cases: a machine to be removed is already unavailable, missing or surplus; an `afterMachine` hook is
-    ready to run; or an outdated machine is not Ready.
+    It does if it can remove a machine that is already unavailable, missing or in excess of `replicas`. It also does if
+    an `afterMachine` hook is ready to run, or if an outdated machine is not Ready.
     """
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))

@@ -55,7 +55,10 @@ def _outcomes(poll: Poll) -> tuple[Outcome, ...]:
 
 
 def unmet(poll: Poll) -> list[Outcome]:
-    """Return the preconditions that withhold permits, failures first."""
+    """Return the unmet preconditions, which block permits.
+
+    Those that failed come before those with an unknown result.
+    """
     found = (each for each in outcomes(poll) if each.status is not Status.SKIPPED and not _waived(poll, each))
     return sorted(found, key=lambda each: each.status is not Status.FAILED)
 
@@ -101,9 +104,9 @@ def disabled_probes(poll: Poll) -> list[Probe]:
 def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
     """Yield each unmet precondition that blocks this machine removal, with its message.
 
-    If the machine's Node works, every unmet precondition blocks. If the machine is broken, a precondition blocks only
-    if it would keep the replacement from starting. If the machine was never in service, problems with its host are also
-    ignored, so that a bad commit can be reverted.
+    If the machine's Node works, every unmet precondition blocks the removal. If the machine is broken, only those that
+    would keep its replacement from starting do. If the machine was never in service, problems with its host do not
+    block the removal either. This allows a bad commit to be reverted.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(poll):
@@ -143,5 +146,8 @@ def is_precondition(wait: Wait) -> bool:
 
 
 def are_current(poll: Poll) -> bool:
-    """Return whether the enabled probes were evaluated for the current poll, which a permit requires."""
+    """Return whether the precondition checks ran at this poll, or none is enabled.
+
+    No permit is granted on older results.
+    """
     return not poll.parameters.preconditions or poll.snapshot.probed.at == poll.now

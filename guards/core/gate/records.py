@@ -85,10 +85,10 @@ def soak_time(poll: Poll, key: str) -> timedelta:
 
 
 def has_overrun(poll: Poll, record: Replacement) -> bool:
-    """Return whether a machine replacement is overdue.
+    """Return whether a machine replacement is overdue, although its new machine has been Ready.
 
-    That means that the new machine has been Ready, and has had time to start and pass its soak and health checks, but
-    the replacement is still unfinished.
+    The time allowed is the progress timeout, plus the time needed for `minReadySeconds`, the soak and the health
+    checks.
     """
     successor = next((m for m in poll.snapshot.machines_of(record.scope) if m.name == record.successor), None)
     if successor is None or not record.was_ready or (pool := pool_of(poll, record)) is None:
@@ -121,8 +121,8 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
 def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
     """Return the unfinished replacements that may block the removal of `machines`, which all belong to one pool.
 
-    Two kinds are left out: the replacement of one of these machines, and a replacement whose new machine is one of them
-    and is not available yet.
+    A machine is not blocked by its own replacement. A new machine that is not available yet is also not blocked by the
+    replacement that created it.
     """
     going = {machine.name for machine in machines}
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)

@@ -47,8 +47,10 @@ class Removal:
 
     @property
     def free(self) -> bool:
-        """Return whether the removal costs no availability, because the machine is missing, already unavailable or
-        surplus. The removal can still destroy data.
+        """Return whether the removal costs no availability.
+
+        That is so if the machine is missing, already unavailable, or in excess of the pool's `replicas`. Such a removal
+        can still destroy data.
         """
         return self.loss is not Loss.HEALTHY
 
@@ -64,7 +66,8 @@ class Removal:
 def removals(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
     """Return the machine removals that the pool's controller will try next, whether or not they are safe now.
 
-    At most one of these removals reduces the pool's availability.
+    There can be several, because Cluster API removes unavailable workers from every old MachineSet. At most one of the
+    removals lowers the number of available machines.
     """
     return tuple(_control_plane(poll, pool) if pool.scope is Scope.CONTROL_PLANE else _workers(poll, pool))
 

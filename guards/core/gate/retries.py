@@ -17,14 +17,18 @@ RECONCILE = timedelta(seconds=24)
 work queue.
 """
 RESYNCING_PROVIDERS = ("kubeadm",)
-"""The control-plane providers to which the `syncPeriod` setting applies when estimating a controller's next retry.
+"""The control-plane providers that are assumed to retry a rejected write at their next periodic resync (`syncPeriod`).
 
-The setting always applies to Cluster API's core controller, which manages the workers.
+This is used to estimate the time of the next retry. For workers, which Cluster API's core controller manages,
+`syncPeriod` is always taken into account.
 """
 
 
 def backs_off(pool: Pool) -> bool:
-    """Return whether rejections make the pool's controller retry less often. The Talos provider retries every 10 s."""
+    """Return whether the pool's controller waits longer and longer between retries while the gate rejects its writes.
+
+    The Talos control-plane provider does not: it retries every 10 s.
+    """
     return not (pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos")
 
 
@@ -34,7 +38,9 @@ def back_off(poll: Poll, pool: Pool) -> timedelta:
 
 
 def longest_delay(poll: Poll, pool: Pool) -> timedelta:
-    """Return the longest time for which controller back-off can explain why a permit has not been used."""
+    """Return the longest time that the pool's controller may take to use a permit because it is backing off from
+    rejected writes.
+    """
     return min((_sync_period(poll, pool) or LONGEST_BACK_OFF) * JITTER + RECONCILE, LONGEST_BACK_OFF)
 
 

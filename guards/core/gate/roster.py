@@ -43,9 +43,9 @@ def key_of(pool: Pool) -> str:
 
 
 def groups(poll: Poll) -> Iterator[Group]:
-    """Yield one Group of machines for each pool.
+    """Yield, for each pool, a `Group` with the pool's machines and its desired number of replicas.
 
-    A deleted pool gets an empty Group if the RolloutPermit still lists it.
+    A deleted pool gets an empty `Group` if the RolloutPermit still lists that pool.
     """
     snapshot, stored = poll.snapshot, gate_of(poll.snapshot).records
     live = [Group(key_of(p), p, snapshot.machines_in(p), 0 if p.deleting else p.replicas) for p in snapshot.pools]
@@ -63,10 +63,10 @@ def is_departing(machine: Machine) -> bool:
 
 
 def entry_of(machine: Machine) -> str:
-    """Return the machine's entry in the stored list of its pool's machines.
+    """Return the string that represents this machine in the stored list of its pool's machines.
 
-    The entry is its name, plus `@departing` if it is being removed, or `@updating` or `@TIME` during or after an
-    in-place update.
+    The string is normally just the machine's name. It is `NAME@departing` while the machine is being removed,
+    `NAME@updating` during an in-place update, and `NAME@TIME` after such an update.
     """
     if is_departing(machine):
         return f"{machine.name}{DEPARTING}"
@@ -76,14 +76,14 @@ def entry_of(machine: Machine) -> str:
 
 
 def name_in(entry: str) -> str:
-    """Return the Machine name from a stored `name@suffix` entry of a pool's machine list."""
+    """Return the Machine name from an entry of a pool's stored machine list: `w-1` for `w-1@departing`."""
     return entry.partition("@")[0]
 
 
 def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
-    """Return the names of the machines that began to be removed, disappeared or were updated in place.
+    """Compare a pool's list of machines at two polls, `before` and `now`.
 
-    `before` and `now` are a pool's recorded machines at two polls.
+    Return the names of the machines that in between began to be removed, disappeared or were updated in place.
     """
     left = (entry for entry in before - now if not entry.endswith(DEPARTING))
     leaving = (entry for entry in now - before if entry.endswith(DEPARTING))
@@ -91,7 +91,7 @@ def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
 
 
 def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
-    """Guess which replacements are in progress in a pool that no earlier poll has recorded.
+    """Guess which replacements are in progress in a pool for which no list of machines has been stored yet.
 
     A new or missing machine may just mean that the pool is new or scaling up. So it counts as a replacement only if
     there is evidence of a rollout, such as outdated machines.
@@ -139,8 +139,8 @@ def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
 def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
     """Return when the oldest outdated machine was created or last updated in place. None if no machine is outdated.
 
-    Pools that come before `pool` in the rollout order are ignored. They are created and rolled out first, so their
-    machines being older does not show that `pool` is rolling out.
+    Only `pool` and the pools after it in the rollout order are considered. Earlier pools are created and rolled out
+    first, so their machines are older anyway. Comparing with them would wrongly suggest that `pool` is rolling out.
     """
     pools = pools_in_order(poll)
     later = pools[pools.index(pool) :] if pool else pools

@@ -1,4 +1,7 @@
-"""Check that Cluster API would create a worker's successor, which it does not verify before deleting the worker."""
+"""Check that Cluster API would create a replacement for a worker before the worker's removal is permitted.
+
+Cluster API itself deletes the worker without checking this.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -14,16 +17,17 @@ from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""How long a run waits for the control plane to start upgrading before it reports the workers' version skew.
+"""How long a run waits for the control plane to start upgrading before it reports that the workers' Kubernetes version
+is incompatible with it.
 
-The wait applies only if this tool does not support the control plane's kind.
+The run waits only if the control plane is of a kind that this tool does not support.
 """
 
 
 def no_successor(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield the reasons why Cluster API would not create a replacement for a removed worker.
 
-    Surplus machines and replicas without a Machine need none.
+    No replacement is needed if the pool has more machines than `replicas`, or if the removed replica has no Machine.
     """
     if pool.scope is not Scope.WORKERS:
         return
@@ -54,9 +58,9 @@ def not_created(poll: Poll, pool: Pool) -> Iterator[Finding]:
 
 
 def unfinished_control_plane(poll: Poll) -> Iterator[Finding]:
-    """Yield the reasons why the control plane's rollout seems unfinished.
+    """Yield the reasons why the control plane's rollout seems unfinished, such as machines with different versions.
 
-    They come from the Machines and the Cluster, so this also works for control planes of an unsupported kind.
+    Only the Machines and the Cluster are examined, so this also works for a control plane of an unsupported kind.
     """
     cluster, machines = poll.snapshot.cluster, poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     if len({m.version for m in machines}) > 1:

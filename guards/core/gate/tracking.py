@@ -1,4 +1,4 @@
-"""Update the stored machine replacement records at each poll: add new ones and match each to its new Machine."""
+"""Track the machine replacements in progress. Each poll records the new ones and matches each to its new Machine."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -14,9 +14,9 @@ from guards.parameters import required_of
 from guards.shared.hooks import Phase, hooks_of
 
 WATCH_EVERY, LONGEST_GAP = timedelta(seconds=30), timedelta(seconds=35)
-"""The poll interval while a new machine has never been Ready, and the longest tolerated gap between polls.
+"""How often to poll while a new machine has never been Ready, and the longest tolerated gap between those polls.
 
-After a longer gap, its Node is assumed to have possibly been Ready in between.
+After a longer gap, the run can no longer be sure that the machine's Node was never Ready.
 """
 
 
@@ -31,9 +31,10 @@ def never_ready(poll: Poll) -> frozenset[str]:
 
 
 def with_watched_successors(poll: Poll) -> Poll:
-    """Return the poll with the current time recorded for each replacement machine that has not been Ready yet.
+    """Record in the run state that each replacement machine that has never been Ready is still not Ready now.
 
-    If the status of the machine's Node is unknown, the earlier time is kept.
+    The time of this confirmation is stored per machine. It is not updated while the status of the machine's Node is
+    unknown. Return the updated poll.
     """
     hidden = {m.name for m in others(poll.snapshot) if m.node and is_hidden(m)}
     earlier = {name: at for name, at in poll.memory.never_ready.items() if name in hidden}
@@ -92,8 +93,9 @@ def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known:
 
 
 def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | None) -> Replacement:
-    """Return the replacement record with its progress reset, because its Machine is deleting, gone or being updated in
-    place.
+    """Return a fresh copy of the replacement record, marked with the time at which the machine went out of service.
+
+    The machine is deleting, gone or being updated in place, so any progress recorded earlier is discarded.
     """
     at = machine and machine.deleting_since
     fresh = Replacement(
@@ -106,10 +108,10 @@ def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | Non
 
 
 def _with_successors(poll: Poll, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
-    """Yield the replacement records, each matched to the new Machine that takes the removed one's place.
+    """Yield the replacement records, each with `successor` set to the new Machine that takes the removed one's place.
 
-    Machines named in `known` are not candidates. A match may still change until the new Machine has been assigned a
-    physical host.
+    Machines named in `known` are not candidates. A later poll may choose a different Machine, as long as the chosen one
+    has no physical host yet.
     """
     now, staying, names = poll.snapshot.server_time, group.staying, {m.name for m in poll.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]
@@ -131,8 +133,8 @@ def _with_successors(poll: Poll, group: Group, records: list[Replacement], known
 def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
     """Return the new Machine that most likely replaces the record's old machine, or None if there is none.
 
-    Machines created after the old one's removal began come first, and among them the one matched before. Next comes a
-    Machine that has a host, then the newest.
+    Machines created after the old one's removal began are preferred. Among them, the one that the record already names
+    wins. Remaining ties go to a Machine that has a host, and then to the newest.
     """
 
     def follows(machine: Machine) -> bool:

@@ -20,7 +20,7 @@ def revoked(permits: Iterable[Permit], now: datetime, keep: Collection[Permit] =
 
 
 def narrowed(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
-    """Revoke the outstanding permits that are not wanted any more."""
+    """Return the RolloutPermit's permits, with every unused one revoked unless it is in `wanted`."""
     permits, unspent = gate_of(poll.snapshot).permits, outstanding(poll.snapshot)
     return revoked(permits, poll.snapshot.server_time, [p for p in permits if p in wanted or p not in unspent])
 
@@ -28,7 +28,8 @@ def narrowed(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 def granted(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
     """Return the RolloutPermit's new list of permits: grant those in `wanted`, and revoke all other unused ones.
 
-    An old permit stays in the list only while it may still allow a removal, or while it explains a machine's removal.
+    An old permit stays in the list while a controller may still use it. It also stays while it is needed to show that a
+    machine's removal was permitted.
     """
     snapshot = poll.snapshot
     assert snapshot.whole, "a permit needs fresh lists of every kind"

@@ -36,8 +36,8 @@ def may_still_retry(poll: Poll) -> bool:
 def _set_was_rejected(poll: Poll) -> bool:
     """Return whether the admission policy may recently have stopped Cluster API from creating a new MachineSet.
 
-    This happens when a pool's spec changes while it has a permit. The policy rejects the new MachineSet until that
-    permit is revoked.
+    The policy rejects a new MachineSet if the pool's spec changes while the pool has a permit. It keeps doing so until
+    that permit is revoked.
     """
     recent = (p for p in gate_of(poll.snapshot).permits if p.revoked_at and age(p.revoked_at, poll) < LONGEST_BACK_OFF)
     pools = filter(None, (usable_by(permit, poll.snapshot) for permit in recent))
@@ -97,8 +97,8 @@ def _cause(poll: Poll, pool: Pool, permit: Permit, waited: timedelta) -> Iterato
 def _reported(pool: Pool, machine: Machine | None) -> str:
     """Return the error or the failing health conditions that the pool's controller reports. Empty if there are none.
 
-    Some providers track each etcd member and ignore the health of the one that they remove. With such a provider,
-    health conditions are left out if `machine`, the one to be removed, is not Ready.
+    `machine` is the machine to be removed. Some control-plane providers ignore the health of the etcd member that they
+    remove. For them, the health conditions are left out if `machine` is not Ready, because it may be their cause.
     """
     excused = machine is not None and pool.expendable is not None and not is_ready(machine)
     return pool.blocked or ("" if excused else "; ".join(pool.held_up))
@@ -107,7 +107,8 @@ def _reported(pool: Pool, machine: Machine | None) -> str:
 def _was_rejected(pool: Pool) -> bool:
     """Return whether the gate has probably rejected an attempt by the pool's controller to remove a machine.
 
-    No object records such a rejection. But a controller makes the attempt once it has acted on the new spec.
+    Kubernetes keeps no record of such a rejection. So this assumes one if the controller has already acted on the new
+    spec, for example by creating the new MachineSet.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return backs_off(pool) and not pool.unknown

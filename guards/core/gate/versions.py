@@ -1,7 +1,7 @@
 """The version checks that Cluster API runs before it creates a worker, but not before it deletes one.
 
-Without a spare machine, the deleted worker's replica stays vacant until they pass. Source:
-internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
+Without a spare machine, a worker is deleted first, and its pool then stays one machine short until these checks pass.
+Source: internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
 """
 
 import re

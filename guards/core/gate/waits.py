@@ -36,10 +36,10 @@ ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
 FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)
-"""The functions that yield the final delays before a machine's removal, namely its `beforeMachine` hooks.
+"""The last group of delays before a machine's removal: waiting for its `beforeMachine` hooks.
 
-The four groups of delays are awaited in this order: ALWAYS, FOR_DATA, SCHEDULED, LAST. Approval is requested only after
-the delays before it have ended.
+Each delay is a function that yields reasons to wait. A run goes through the groups in the order ALWAYS, FOR_DATA,
+SCHEDULED, LAST. It asks for an approval only after all earlier delays have ended.
 """
 
 
@@ -57,7 +57,7 @@ def waits(poll: Poll, pool: Pool, removal: Removal) -> tuple[Wait, ...]:
 def waits_to_close(poll: Poll, record: Replacement) -> list[Wait]:
     """Return the hooks, soak time and health checks that must still finish before this replacement is complete.
 
-    A step waits for them after its last replacement, when no further machine is to be removed.
+    After the last machine has been replaced, the step keeps running until they have finished.
     """
     subject = str(pool_of(poll, record) or record.pool)
     if poll.memory.observes:

@@ -22,10 +22,10 @@ RESUMING = timedelta(minutes=2)
 
 
 def needed(poll: Poll, pool: Pool) -> timedelta:
-    """Return how much of a maintenance window must remain for one machine replacement in this pool.
+    """Return how much time must be left in a maintenance window to permit one machine replacement in this pool.
 
-    This is the estimated duration plus GRACE, the time for which a revoked permit may still be used. The pool's permit
-    is revoked once less than this remains.
+    This is the estimated duration of the replacement plus a margin, GRACE, because a permit can still be used shortly
+    after it is revoked. Once less time is left, the pool's permit is revoked.
     """
     return estimate(poll, pool).time + GRACE
 

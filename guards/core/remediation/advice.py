@@ -1,7 +1,7 @@
 """Decide whether and how to remediate a stuck machine: reboot first, and delete only if that did not help.
 
-`candidate` finds the stuck machine, `rung` chooses the next action, and `objections` lists what forbids it. Missing,
-old or ambiguous evidence always means waiting, never acting.
+The function `candidate` finds the stuck machine, `rung` chooses between reboot and delete, and `objections` lists the
+reasons that forbid the action. If any data is missing, old or ambiguous, the run waits and takes no action.
 """
 
 from collections.abc import Iterator
@@ -110,11 +110,11 @@ def _others_answer(machine: Machine, answers: Round) -> bool:
 
 
 def stuck_since(machine: Machine, poll: Poll, ledger: LeaseState) -> datetime:
-    """Return the time since which a down machine counts as stuck.
+    """Return the time from which to measure how long a down machine has been stuck.
 
-    That is the latest of three times: when it reached a new lifecycle stage, when it went down, and when it was last
-    remediated. Cluster API's timestamp of the failure counts too, because the machine may have recovered and failed
-    again between two polls. If that timestamp is missing, the failure counts as just now.
+    It is the latest of these times: when the machine reached a new lifecycle stage, when the run saw it go down, when
+    it was last remediated, and when Cluster API says that it failed. The last one matters if the machine recovered and
+    failed again between two polls. If Cluster API gives no time, the current time is used.
     """
     acts = [act.at for act in ledger.acts if act.uid == machine.uid and not act.given_back]
     failed = poll.now - age(machine.ready_since or poll.snapshot.server_time, poll)
@@ -191,10 +191,11 @@ def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advi
 
 
 def _goes_on(poll: Poll, scope: Scope) -> bool:
-    """Return whether the rollout of the control plane or workers (`scope`) made progress within the last `stuckAfter`.
+    """Return whether the rollout of the control plane or workers (`scope`) made progress within the last `stuckAfter`
+    period.
 
-    A stuck machine need not stop a rollout. With a budget of two, the others can still be replaced while one has been
-    down since before the run.
+    A rollout can make progress despite a stuck machine. For example, with a budget of two, the other machines can still
+    be replaced while one has been down since before the run.
     """
     return poll.now - poll.memory.progress[scope].at < poll.parameters.stuck_after
 

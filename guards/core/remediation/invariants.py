@@ -22,9 +22,9 @@ class Violated(AssertionError):
 
 
 def assert_before_act(order: Order, poll: Poll, answers: Round, ledger: LeaseState) -> None:
-    """Raise Violated if the action would break a safety invariant.
+    """Raise Violated if the planned reboot or delete (`order`) would break a safety invariant.
 
-    `ledger` is the stored Lease state, which must already contain this action's intent.
+    `ledger` is the state stored in the Lease. The action must already be recorded there as intended.
     """
     broken = [*_invariants(order, poll, answers, ledger)]
     if broken:
@@ -81,10 +81,10 @@ def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) ->
 def _counted(
     machine: Machine, action: Action, ledger: LeaseState, snapshot: Snapshot, parameters: Parameters
 ) -> Iterator[str]:
-    """Yield each safety invariant that the Lease's record of reboots and deletes violates.
+    """Yield each safety invariant that is violated by the reboots and deletes recorded in the Lease.
 
-    The last 24 hours may hold at most `maxRemediations` actions (S-4). This action must be recorded exactly once for
-    this Machine (S-5), and must be the only one that is marked as intended (S-8).
+    At most `maxRemediations` actions may be recorded for the last 24 hours (S-4). The planned action must be recorded
+    exactly once for this Machine (S-5). It must also be the only action that is recorded as about to be sent (S-8).
     """
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
     recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]

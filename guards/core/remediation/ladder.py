@@ -19,7 +19,7 @@ class Rung:
 
     action: Action
     reason: str
-    """The reason for escalating beyond a reboot. Empty for a reboot."""
+    """The reason why the machine is to be deleted. Empty if the action is a reboot."""
     boot_time: int = 0
     """The machine's boot time before the reboot, in Unix seconds."""
 
@@ -59,9 +59,11 @@ def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) ->
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
-    """Return whether every Talos API query to the machine has found it unreachable, for at least `stuckAfter`.
+    """Return whether the machine has been unreachable over the Talos API at every query for at least the `stuckAfter`
+    period.
 
-    A machine that is unreachable for less time may just be restarting, or be in a state that forbids remediation.
+    A shorter time is not enough, because the machine may just be restarting. It may also be in a state in which it must
+    not be rebooted or deleted.
     """
     since = poll.memory.silent_since.get(machine.uid)
     return since is not None and poll.now - since >= poll.parameters.stuck_after
@@ -86,7 +88,7 @@ def _delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung |
 def _unknown(machine: Machine, snapshot: Snapshot) -> list[str]:
     """Return the reasons why the run cannot tell whether the machine is up to date.
 
-    If there are any, it counts as outdated.
+    Remediation treats a machine with any such reason as outdated.
     """
     pools = [pool for pool in snapshot.pools_of(machine.scope) if pool.name == machine.pool]
     return [why for pool in pools for why in pool.unknown] if pools else ["its pool is not known"]

@@ -1,7 +1,7 @@
 """The rules that forbid rebooting or deleting a stuck machine. Their IDs start with `R-`.
 
-An action is allowed only if no rule yields a finding. Missing evidence can only add findings, never remove one (safety
-rule S-10). Anything that a poll cannot confirm counts as absent.
+An action is allowed only if no rule objects to it. Missing data can only add objections, never remove one (safety rule
+S-10). So if a poll cannot confirm that a requirement is met, it counts as not met.
 """
 
 from collections.abc import Callable, Iterator
@@ -43,7 +43,9 @@ In any other stage, Talos is busy with an operation that must not be interrupted
 
 @dataclass(frozen=True)  # no slots=True: it has a cached property
 class Case:
-    """The input of a remediation rule: a stuck machine, the proposed action and the current evidence."""
+    """The input of a remediation rule: a stuck machine, the proposed reboot or delete, and the latest data from
+    Kubernetes and the Talos API.
+    """
 
     machine: Machine
     rung: Rung
@@ -57,10 +59,10 @@ class Case:
 
     @property
     def deletion(self) -> Deletion | None:
-        """Return the facts about deleting this machine, including whether its etcd member would be removed safely.
+        """Return how deleting this machine would go, in particular whether its etcd member would be removed safely.
 
-        None if the proposed remediation is a reboot, or if the control-plane provider has no pre-terminate hook for
-        etcd.
+        None if the proposed remediation is a reboot. Also None if the control-plane provider does not remove etcd
+        members in a pre-terminate hook.
         """
         pools = self.poll.snapshot.pools if self.rung.action is Action.DELETE else ()
         return next((each for pool in pools for each in pool.deletions if each.machine == self.machine.name), None)
@@ -76,8 +78,8 @@ class Case:
 
     @property
     def slots(self) -> int:
-        """Return how many machines there should be in the pools that must be healthy for this remediation: the sum of
-        their `replicas`.
+        """Return the sum of `replicas` over all pools that must be healthy before the stuck machine may be rebooted or
+        deleted.
         """
         return sum(pool.replicas for scope in self._scopes for pool in self.poll.snapshot.pools_of(scope))
 
@@ -87,10 +89,12 @@ class Case:
 
 
 def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scopes (control plane, workers) that must be healthy before a stuck machine in `scope` is remediated.
+    """Return the parts of the cluster (control plane, workers) that must be healthy before a stuck machine in `scope`
+    is rebooted or deleted.
 
-    A stuck worker needs a healthy control plane, or its replacement would not be created. A stuck control-plane machine
-    needs healthy workers only if both share one budget, because it may itself be the reason why a worker is missing.
+    For a stuck worker, the control plane must be healthy, or no replacement would be created. For a stuck control-plane
+    machine, the workers are normally ignored, because the stuck machine may be the reason why a worker is missing. They
+    count only if control plane and workers share one unavailability budget.
     """
     return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)
 
@@ -129,9 +133,10 @@ def _marks(case: Case) -> Iterator[Finding]:
 
 
 def _memory(case: Case) -> Iterator[Finding]:
-    """Forbid remediation for the rest of the run if its stored state is unreliable.
+    """Forbid reboots and deletes for the rest of the run if the run's saved data about the machines is unreliable.
 
-    That is so after the management cluster was restored from a backup, or after a pod could not save all of its state.
+    This happens if the management cluster was restored from a backup, or if an earlier pod of the run could not save
+    all of that data.
     """
     if case.poll.memory.restored:
         yield Finding("R-restored", f"{case.poll.memory.restored}: this run's machine state may be out of date")
@@ -140,9 +145,10 @@ def _memory(case: Case) -> Iterator[Finding]:
 
 
 def _own_node(case: Case) -> Iterator[Finding]:
-    """Forbid remediating the machine on which this pod runs.
+    """Forbid rebooting or deleting the machine on which this pod runs.
 
-    All of the machine's names are compared, because Cluster API may not find that Node if its providerID differs.
+    The pod's Node name is compared with the machine's Node name and with all of its hostnames. The hostnames are needed
+    because Cluster API may fail to link a Machine to its Node if their providerIDs differ.
     """
     ours, own = case.poll.parameters.node_name, case.own
     itself = (own.hostname,) if isinstance(own, Answer) else ()
@@ -152,9 +158,10 @@ def _own_node(case: Case) -> Iterator[Finding]:
 
 
 def _neighbours(case: Case) -> Iterator[Finding]:
-    """Forbid remediation if any other machine is unavailable, changing or missing (S-1).
+    """Forbid a reboot or delete if another machine is unavailable, missing, being deleted or being updated in place
+    (safety rule S-1).
 
-    Unknown counts as unavailable.
+    A machine whose state is unknown counts as unavailable.
     """
     everybody = (*case.others, case.machine)
     deleting = [m for m in everybody if m.deleting_since is not None]
@@ -188,8 +195,9 @@ def _sight(case: Case) -> Iterator[Finding]:
 
 
 def _answers(case: Case) -> Iterator[Finding]:
-    """Forbid remediation unless each other machine's Talos API answers, with its own hostname, as
-    booting or running.
+    """Forbid remediation unless every other machine responds on its Talos API.
+
+    Each response must give that machine's own hostname, and show that Talos is booting or running.
     """
     for machine in case.others:
         answer = case.answers.machines.get(machine.uid)
@@ -278,8 +286,8 @@ def _etcd_hook(case: Case) -> Iterator[Finding]:
 def _data(case: Case) -> Iterator[Finding]:
     """In enforce mode, forbid deleting a stuck machine if data could be lost or no replacement would be created.
 
-    The gate checks the same before it permits replacing a broken machine. A new machine that was never Ready holds no
-    data.
+    These are the same checks that a run makes before it grants a permit to replace a broken machine. The data checks
+    are skipped for a new machine that was never Ready, because it holds no data.
     """
     poll, machine = case.poll, case.machine
     pool = next((each for each in poll.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)

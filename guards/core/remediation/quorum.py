@@ -1,8 +1,9 @@
-"""The Q rules: check that etcd keeps its quorum when one control-plane machine is rebooted or deleted.
+"""The rules that check whether etcd keeps its quorum when one control-plane machine is rebooted or deleted. Their IDs
+start with `Q-`.
 
-The proof uses etcd's own member list, queried through the machines other than the target. Every member has a vote, even
-if its machine is gone. Cluster API's EtcdClusterHealthyCondition cannot be used, because the stuck machine itself keeps
-it False. Anything unknown is unsafe.
+They use etcd's own member list, as reported by the other control-plane machines. Every member has a vote, even if its
+machine is gone. Cluster API's EtcdClusterHealthyCondition cannot be used, because the stuck machine itself keeps it
+False. If any fact is unknown, the reboot or delete counts as unsafe.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,11 +25,13 @@ def quorum(voters: int) -> int:
 
 
 def why_not_lose(target: Machine, others: Sequence[Machine], etcd: Views, answers: Answers = NOBODY) -> list[Finding]:
-    """Return the findings that forbid rebooting or deleting `target`. Empty if etcd keeps its quorum.
+    """Return the reasons why rebooting or deleting `target` could cost etcd its quorum. Empty if it is safe.
 
-    `others` are all other control-plane machines, and `answers` their Talos responses, used for host names. One rule
-    covers both actions: after a delete the provider removes the member, and a smaller etcd cluster never needs a larger
-    quorum.
+    `others` are all other control-plane machines. `answers` are their Talos API responses, which supply their host
+    names.
+
+    The same test works for a reboot and for a delete. A delete also removes the etcd member, but a smaller etcd cluster
+    never needs a larger quorum.
     """
     if not others:
         return [Finding("Q-others", f"etcd: {target.name} is the only control-plane machine")]

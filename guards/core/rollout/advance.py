@@ -1,5 +1,6 @@
-"""Update the run state from one poll: what was observed, what is unknown, and what has persisted
-since earlier polls.
+"""Update the run state, which a run carries from one poll to the next, with the latest snapshot of the cluster.
+
+For example, record each machine's progress, API outages, and how long a budget violation has lasted.
 """
 
 from collections.abc import Callable
@@ -35,7 +36,10 @@ A longer one means that an API server was unreachable.
 
 
 def advance(memory: RunState, snapshot: Snapshot, parameters: Parameters) -> Poll:
-    """Return the Poll that the rules evaluate, with its run state updated from the snapshot."""
+    """Update the run state (`memory`) from a new snapshot of the cluster.
+
+    Return a Poll, which bundles the snapshot, the updated state and the parameters as the input of the safety rules.
+    """
     poll = Poll(with_exemptions(snapshot, parameters), memory, parameters)
     for note in NOTES:
         poll = replace(poll, memory=note(poll))
@@ -96,7 +100,11 @@ def _with_workers_violation(poll: Poll) -> Poll:
 
 
 def _with_streaks(poll: Poll) -> Poll:
-    """Update how long each tracked condition has held across consecutive polls, dropping those that ended."""
+    """Record how long each condition that needs several polls to confirm, such as "the rollout is complete", has been
+    true.
+
+    Conditions that are no longer true are forgotten.
+    """
     now, memory = poll.now, poll.memory
     calm = not is_unreachable(poll.snapshot) and memory.jumping_since is None
     unbroken = memory.looked_at is not None and now - memory.looked_at <= GAP

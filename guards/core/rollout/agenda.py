@@ -1,4 +1,7 @@
-"""Plan the rounds: the groups of Workflow steps that show each machine's replacement and run its hooks."""
+"""Decide which machines get a round, and in which order.
+
+A round is the Argo steps that run one machine's hooks and display the progress of its replacement in the Argo UI.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -24,18 +27,18 @@ from guards.shared.stages import Stage
 from guards.shared.text import printable
 
 KEPT = 100
-"""The maximum number of machine replacements that the Lease stores for display as Argo Workflow steps.
+"""The maximum number of machine replacements whose progress is stored in the Lease, so that the Argo UI can display it.
 
-A limit is needed because the size of the Lease is limited.
+The oldest ones are dropped, because the size of the Lease is limited.
 """
 SOON = timedelta(seconds=3)
 
 
 def with_rounds(poll: Poll, step: Scope) -> Poll:
-    """Update the list of rounds in the run state: advance the existing ones, and add one for each machine that needs
-    it.
+    """Update the machine replacements that the Argo UI displays, and return the poll with that state.
 
-    A round is the group of Workflow steps that shows one machine's replacement in the Argo UI.
+    Existing replacements move on to their current stage, and newly begun ones are added. Each is stored as a Round: the
+    Argo steps that run one machine's hooks and display its progress.
     """
     display = poll.memory.workflow.display
     if not display.active:
@@ -56,7 +59,8 @@ def with_rounds(poll: Poll, step: Scope) -> Poll:
 def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
     """Return whether the preconditions must be evaluated again now.
 
-    They must if a machine's `beforeMachine` hooks are about to start and the last results are out of date.
+    This is the case if a machine's `beforeMachine` hooks are about to start and the precondition results are from an
+    earlier poll.
     """
     if are_current(poll):
         return False
@@ -68,9 +72,10 @@ def needs_current_preconditions(poll: Poll, step: Scope) -> bool:
 
 
 def without_rounds(poll: Poll, why: str) -> Poll:
-    """Return the poll with the Argo steps that display each machine's replacement marked as finished.
+    """Return the poll with every machine's Argo UI steps marked as finished.
 
-    Call this when the step that supervises the rollout is about to exit.
+    Those steps run a machine's hooks and display its progress. Call this when the step that supervises the rollout is
+    about to exit. `why` is recorded as the reason for each replacement that is still incomplete.
     """
     if not poll.memory.workflow.display.active:
         return poll
@@ -92,10 +97,11 @@ def next_poll(poll: Poll) -> timedelta:
 
 
 def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield a Round, the group of Workflow steps for one machine, for each replacement in progress.
+    """Yield a Round for each replacement in progress. A Round describes the Argo steps that run one machine's hooks and
+    display its progress.
 
-    No new Round is started if the current `control-plane` or `workers` step is about to end, because it would only
-    fail. The next step then handles that replacement.
+    If the current `control-plane` or `workers` step is about to end, no new Round is started, because its Argo steps
+    would only fail. The run's next step then handles that replacement.
     """
     ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
     for record in open_replacements(poll):
@@ -126,8 +132,9 @@ def _waits_for(poll: Poll, record: Replacement, machine: str) -> Stage:
 def _of_removals(poll: Poll, step: Scope) -> Iterator[Round]:
     """Yield a `Round` for each machine that is to be removed next.
 
-    A round is the group of Workflow steps that shows one machine's replacement and runs its hooks. The `beforeMachine`
-    hooks run for only one machine at a time, and only after all due `afterMachine` hooks have run.
+    A `Round` describes the Argo steps that run one machine's hooks and display its progress in the UI. The
+    `beforeMachine` hooks run for only one machine at a time, and only after all `afterMachine` hooks that are due have
+    run.
     """
     may_prepare = not any(is_due(poll, record) for record in open_replacements(poll))
     pending = ((turn, removal) for turn in plan(poll) for removal in turn.removals)
@@ -166,9 +173,10 @@ def _moved(poll: Poll, current: Round, wanted: Round | None) -> Round:
 
 
 def _record_of(poll: Poll, machine: str) -> str:
-    """Return the name of the replacement record in which this machine's removal is tracked, or "" if there is none.
+    """Return the name of the RolloutPermit's replacement record that tracks this machine's removal, or "" if there is
+    none.
 
-    Replacements that complete at this poll are searched too.
+    A record whose replacement finished at this very poll is still found.
     """
     for record in tracked(poll).replacements:
         if record.departed_at and machine in (record.name, record.departed, record.in_place and record.successor):
@@ -177,11 +185,11 @@ def _record_of(poll: Poll, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """Make way for the round `first` by ending rounds that are queued before it.
+    """Return `rounds`, with those that are in the way of the round `first` marked as ended.
 
-    A round is the group of Workflow steps for one machine's replacement, and the Workflow shows only one at a time. A
-    queued round is ended if it would delay the hooks of `first`, or if its machine is no longer the next to be
-    replaced.
+    A round is the Argo steps that run one machine's hooks and display its progress in the UI. Rounds run one at a time,
+    in order. An earlier round is in the way if it would delay the hooks of `first`, or if its machine is no longer the
+    next to be replaced.
     """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds

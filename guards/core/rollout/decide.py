@@ -40,18 +40,22 @@ from guards.shared.durations import format_duration
 OFTEN = timedelta(minutes=1)
 """The longest interval between polls while remediation is enabled.
 
-Remediation decisions need a record of each machine's state that has no long gaps.
+A decision to reboot or delete a machine depends on how its state changed over time, so the run must observe it without
+long gaps.
 """
 
 SUSTAINED = (*SUSTAINED_VIOLATIONS, ROLLED)
-"""The conditions, such as "the rollout is complete", that count only after holding for several consecutive polls.
+"""The cluster states, such as "the rollout is complete", that the step believes only after seeing them in several polls
+in a row.
 
-The step polls more often while it is confirming one.
+The step polls more often while it is confirming one of them.
 """
 
 
 def decide(poll: Poll, scope: Scope) -> Verdict:
-    """Return the verdict for one poll of the step that supervises `scope`: wait, succeed or fail."""
+    """Decide from one poll whether the step that rolls out `scope` (the control plane or the workers) keeps waiting,
+    succeeds or fails.
+    """
     return replace(_judge(poll, scope), counts=tuple(counts.line() for counts in budgets(poll)))
 
 
@@ -87,10 +91,10 @@ def _judge(poll: Poll, scope: Scope) -> Verdict:
 
 
 def _may_be_scaling(poll: Poll) -> bool:
-    """Return whether surplus or deleting machines may be due to scaling.
+    """Return whether a change of `replicas` could explain why a pool has extra machines or is deleting some.
 
-    Machines are listed at every poll, but pools are cached. A change of `replicas` can therefore show in the machines
-    first.
+    Machines are listed at every poll, but pool objects are cached. The run can therefore see the effect of scaling
+    before it sees the new `replicas` value.
     """
     idle = (pool for pool in poll.snapshot.pools if not is_replacing(poll, pool))
     shrinking = any(m.deleting_since is not None for pool in idle for m in poll.snapshot.machines_in(pool))
@@ -163,7 +167,7 @@ def _stays(poll: Poll, scope: Scope) -> str:
 
 
 def _late(poll: Poll, scope: Scope, still: list[str]) -> str | None:
-    """Return the status message of a timeout; None while the step may keep waiting."""
+    """Return the error message if the step has timed out, or None if it may keep waiting."""
     snapshot = poll.snapshot
     if (deadline := poll.parameters.deadline) and active_time(poll) >= deadline:
         return (
@@ -182,7 +186,10 @@ def _late(poll: Poll, scope: Scope, still: list[str]) -> str | None:
 
 
 def _pauses(poll: Poll) -> list[Finding]:
-    """Return a finding for the paused objects, including a control plane that a workers-only run waits for."""
+    """Return one finding that names the paused objects for which the run is waiting. Empty if there are none.
+
+    A workers-only run also waits for a paused control plane, so that is included.
+    """
     if Scope.WORKERS in poll.scopes:
         poll = replace(poll, parameters=poll.parameters.model_copy(update={"scope": Scope.ALL}))
     return [Finding("paused", f"the paused {few(poll.paused)} to be resumed")] if poll.paused else []

@@ -72,7 +72,7 @@ def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str
 def _is_within_budget(poll: Poll) -> bool:
     """Return whether no machine has failed and no unavailability budget is exceeded.
 
-    Preflight ends a run early in favor of a newer run only if this is true.
+    If a newer run exists, preflight ends this run as superseded, but only if this function returns true.
     """
     failed = any(_has_failed(machine, poll) for machine in poll.machines)
     return not failed and not any(violations(poll)) and all(map(_is_on_the_way, budgets(poll)))
@@ -93,7 +93,9 @@ def _bootstrapping(poll: Poll, sentence: str) -> Result:
 
 
 def refusals(poll: Poll, ledger: LeaseState, holder: str | None) -> list[Finding]:
-    """Return the reasons why a run must not start although there is something to roll out."""
+    """Return the reasons to refuse a run that has machines to replace, such as an unsafe configuration or an exceeded
+    unavailability budget.
+    """
     refused = [Finding("fence", holder)] if holder else []
     refused += [*configuration(poll), *last_run(poll, ledger)]
     return refused or [*budget_left(poll)] or [*violations(poll)] or _dead_ends(poll)
@@ -111,10 +113,10 @@ def _dead_ends(poll: Poll) -> list[Finding]:
 
 
 def step_may_begin(poll: Poll, ledger: LeaseState) -> Result | None:
-    """Return the result that ends a control-plane or workers step before it starts, or None if it may start.
+    """Return None if the control-plane or workers step may start, or else the result with which it ends at once.
 
-    This repeats some preflight checks, because the step may be run without preflight, as the Workflow's entrypoint, or
-    be restarted mid-rollout.
+    Some preflight checks are repeated here, because preflight may not have run just before. A user can make this step
+    the Workflow's entrypoint, and its pod can be restarted mid-rollout.
     """
     if not poll.snapshot.cluster.control_plane_initialized:
         name = poll.snapshot.cluster.name
@@ -189,9 +191,10 @@ def _is_at_rest(poll: Poll) -> bool:
 
 
 def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
-    """Return the preflight result for a cluster with no outdated machines: converged, scaling or unhealthy.
+    """Return the preflight result for a cluster that has no outdated machines.
 
-    Return None if there is still something to roll out or to wait for.
+    The result is that there is nothing to do, that a pool is only scaling, or that the cluster is unhealthy. Return
+    None if there is still something to roll out or to wait for.
     """
     snapshot, scopes = poll.snapshot, poll.scopes_with_pools
     if not _is_at_rest(poll):
@@ -217,8 +220,8 @@ def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
 def _down_at_rest(poll: Poll, seen: str, ledger: LeaseState) -> Result | None:
     """Return the preflight result for a cluster in which no machine is outdated, but some are down or missing.
 
-    If a machine has failed, the run fails too, because nothing would replace it. Return None if the run should start
-    and watch Cluster API bring the machines up.
+    If a machine has failed, the run fails too, because there is no rollout that would replace that machine. None means
+    that the run should start, and monitor the machines until Cluster API has brought them up.
     """
     if any(_has_failed(machine, poll) for machine in poll.machines):
         return _end(Decision.UNHEALTHY, f"{seen}; {_repair(poll)}", Exit.REFUSED)
@@ -243,7 +246,7 @@ def _repair(poll: Poll) -> str:
 def _has_failed(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than the rollout.
 
-    If no pool owns the machine, the rollout excuses it only while it is being deleted, not while it is starting.
+    A down machine that belongs to no pool counts as failed even while it is starting, unless it is being deleted.
     """
     if machine.foreign:
         return machine.deleting_since is None and counts_as_down(machine, poll)
@@ -251,7 +254,9 @@ def _has_failed(machine: Machine, poll: Poll) -> bool:
 
 
 def _is_on_the_way(counts: Counts) -> bool:
-    """Return whether the number of deleting, missing or starting machines is within the unavailability budget."""
+    """Return whether the machines that are being deleted, missing or starting are few enough to fit in the
+    unavailability budget.
+    """
     return len(counts.deleting) <= counts.allowed and counts.unexplained_slots <= counts.allowed
 
 

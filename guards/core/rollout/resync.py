@@ -1,10 +1,10 @@
 """Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
 
-Finished Workflows are kept for RUN_KEPT. So if a change is more recent than that and has no Workflow, its trigger event
-was lost.
+Finished Workflows are kept for the period RUN_KEPT. So a change within that period that has no Workflow never triggered
+one.
 
-An older change is left to an operator, for two reasons. Its Workflow may have been deleted already. And a new run might
-also roll out a later commit that changed only workers.
+Older changes are left to an operator, because their Workflow may simply have been deleted. Also, a new run might roll
+out a later commit that changed only workers.
 """
 
 from dataclasses import dataclass
@@ -23,8 +23,8 @@ class Need(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ControlPlaneGeneration:
-    """A control plane's identity and `metadata.generation`, with the other facts that determine whether its spec change
-    triggers a run.
+    """One `metadata.generation` of a control plane, with the data needed to decide whether it should have started a
+    run.
     """
 
     namespace: str

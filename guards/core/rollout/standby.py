@@ -1,4 +1,7 @@
-"""The decision of the `wait` step: keep waiting behind the closed gate, continue the rollout, or end the run."""
+"""Decide whether the `wait` step keeps waiting, continues the rollout or ends the run.
+
+No permit is granted while it waits.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -33,7 +36,10 @@ from guards.parameters import Scope
 from guards.shared.naming import PATIENCE
 
 POLL = timedelta(seconds=45)
-"""The time between polls without a watch event. `pollInterval` does not apply, because a wait can last for days."""
+"""The time between polls while a run is waiting, for example for an approval. A watch event triggers a poll sooner.
+
+The parameter `pollInterval` is not used here, because such a wait can last for days.
+"""
 TRIGGER_TIME = timedelta(seconds=30)
 """How long a waiting run delays its reaction to a changed pool spec.
 
@@ -43,7 +49,9 @@ This gives Argo Events time to start a new run, and GitOps time to apply the nex
 
 @dataclass(frozen=True, slots=True)
 class Standby:
-    """The facts, besides the Poll, that the `wait` step needs to decide whether to keep waiting."""
+    """The inputs, in addition to the polled cluster state, from which the `wait` step decides
+    whether to keep waiting.
+    """
 
     step: Scope
     """The part of the rollout that is waiting to continue: the control plane or the workers."""
@@ -68,10 +76,10 @@ def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool
 
 
 def checked(approval: Approval | None, memory: RunState) -> Approval | None:
-    """Return the approval, marked as void if it was only a side effect of `argo resume`.
+    """Return the approval, marked as void if the user only meant to resume a suspended Workflow.
 
-    A user may suspend the whole Workflow while it waits for approval. Resuming it also ends that wait, which must not
-    count as approving.
+    A user may run `argo suspend` while the Workflow is waiting for approval. The later `argo resume` also completes the
+    approval step, although the user has approved nothing.
     """
     if approval and approval.resumed and approval.id == memory.suspended_approval:
         return replace(approval, void=True)
@@ -81,8 +89,10 @@ def checked(approval: Approval | None, memory: RunState) -> Approval | None:
 def while_waiting(poll: Poll, step: Scope) -> Poll:
     """Record in the run state what the run is waiting for, and since when.
 
-    The `wait` step calls this at each poll, and all its time counts as waiting time. If the run is blocked by anything
-    but an intentional delay, such as a soak, this also starts the timer that alerts an operator.
+    The `wait` step calls this at each poll, and the step's whole duration counts as waiting time.
+
+    The run may be blocked by a problem rather than by an intentional delay, such as a soak. The start of that problem
+    is recorded too, so that an operator is alerted if it lasts.
     """
     before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
@@ -116,11 +126,11 @@ def _approval_has_ended(_look: Poll, standby: Standby) -> Iterator[str]:
 
 
 def _other_approval_is_needed(poll: Poll, standby: Standby) -> Iterator[str]:
-    """Yield a reason to leave the `wait` step if the approval that it asked for is no longer needed, or a different one
-    is.
+    """Yield a reason to stop waiting if the requested approval is no longer needed, or if a different approval is
+    needed.
 
-    Yield nothing while a machine switches between Ready and not Ready. Each switch changes which pool is next, and
-    would restart the step.
+    Yield nothing while a machine flaps between Ready and not Ready. Each flap changes which pool is next, so the `wait`
+    step would keep restarting.
     """
     found, asked = only_waits(poll, standby.step), standby.approval.key if standby.approval else ""
     needed = next((each for each in found if each.rule == "approval"), None)
@@ -145,17 +155,17 @@ REASONS_TO_ROLL: tuple[Callable[[Poll, Standby], Iterator[str]], ...] = (
     _other_approval_is_needed,
     _nothing_is_left,
 )
-"""The functions that each yield reasons to end the `wait` step and continue the rollout.
+"""The functions that decide when the `wait` step ends and the rollout continues. Each one yields its reasons.
 
-While one of these reasons applies, the rollout step must not start the same wait again. Otherwise the run would
-alternate between the two steps forever.
+While any of them yields a reason, the rollout step must not hand the same delay back to the `wait` step. Otherwise the
+run would alternate between the two steps forever.
 """
 
 
 def decide(poll: Poll, standby: Standby) -> tuple[Verdict, Decision | None]:
-    """Decide from one poll whether the `wait` step keeps waiting or ends.
+    """Decide whether the `wait` step, which monitors the cluster while a run waits, should continue or exit.
 
-    The step ends only on a poll that listed all objects from the API server, without using the cache.
+    The step exits only after a poll that freshly listed all objects from the API server, never on cached data.
     """
     findings, counts = (*violations(poll), *remarks(poll)), tuple(each.line() for each in budgets(poll))
     if (end := _end(poll, standby)) and poll.snapshot.whole:
@@ -191,10 +201,10 @@ def _end(poll: Poll, standby: Standby) -> tuple[Verdict, Decision | None] | None
 
 
 def _is_blocked(poll: Poll) -> bool:
-    """Return whether the run must keep waiting because of a problem that may be transient, such as a pause or an
-    outage.
+    """Return whether the run must keep waiting because of a problem that may be temporary, such as a paused pool or an
+    API outage.
 
-    If the wait ended now, the preflight check that follows it would fail the run.
+    The preflight checks run again after the `wait` step, and they would fail the run while the problem lasts.
     """
     return (
         any(violations(poll)) or any(budget_left(poll)) or bool(poll.blocking_pauses) or is_unreachable(poll.snapshot)
@@ -224,11 +234,10 @@ def _poll_within(poll: Poll, standby: Standby) -> timedelta:
 
 
 def alarms(poll: Poll) -> Iterator[Message]:
-    """Yield urgent notifications for problems seen while the run waits: unavailable machines, budget violations, long
-    stalls.
+    """Yield urgent notifications about problems that arise while the run waits, for example for an approval.
 
-    During a rollout, these would fail the run or time it out. The `wait` step only reports them, because the gate
-    blocks all removals meanwhile.
+    The problems are unavailable machines, budget violations and long stalls. During a rollout, they would make the run
+    fail or time out. A waiting run only reports them, because no machine can be removed while it waits.
     """
     check = commands.kubectl(poll, "get machines")
     down = [m for m in living(poll.snapshot.machines) if is_down(m, poll) and _should_serve(m, poll)]
@@ -250,5 +259,8 @@ def _should_serve(machine: Machine, poll: Poll) -> bool:
 
 
 def _failed_on(machine: Machine) -> str:
-    """Return the date of the machine's failure without the time, so that a flapping machine is reported once a day."""
+    """Return the day on which the machine failed, as YYYY-MM-DD.
+
+    The time of day is left out, so that a machine that fails repeatedly is reported only once a day.
+    """
     return f"{machine.ready_since or machine.created_at:%F}"

@@ -66,8 +66,8 @@ class Calls:
     ) -> Response:
         """Send an idempotent request, and retry transient failures until the time or the attempts run out.
 
-        `passes` holds the HTTP error statuses that are returned instead of raised. With a `body`, the request is a POST
-        that stores nothing, such as an access review.
+        An HTTP error raises an exception, unless its status is in `passes`. The request is a GET or, if `body` is
+        given, a POST that stores nothing, such as an access review.
         """
         method, budget = "GET" if body is None else "POST", budget or self.budget()
         renewed = False
@@ -97,9 +97,10 @@ class Calls:
         raise error
 
     def write(self, method: str, path: str, body: Object, what: str, stored: Callable[[Response, str], T]) -> T:
-        """Send a write exactly once.
+        """Send a write request exactly once, without retries.
 
-        `stored` parses a 2xx response, and raises Unreachable if it is not the expected one.
+        The function `stored` turns a 2xx response into the return value. It raises Unreachable if the response is not
+        the expected one.
         """
         doubt = f"{what}: whether it was done is unknown"
         try:
@@ -114,7 +115,10 @@ class Calls:
 
     @contextmanager
     def stream(self, path: str, *, seconds: float) -> "Iterator[tuple[Response, Iterator[bytes]]]":
-        """Send a GET and yield its response and body chunks, for at most `seconds`."""
+        """Send a GET and yield the response with an iterator over its body chunks.
+
+        The whole request times out after `seconds`.
+        """
         self._stay_away(path, seconds)
         with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (answer, pieces):
             self._heed(answer)
@@ -147,9 +151,9 @@ class Calls:
             self._away_until = max(self._away_until, self.clock.monotonic() + wish)
 
     def _timed(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
-        """Send one read request, and update the estimate of the server's time from the response's `Date` header.
+        """Send one read request, and use the response's `Date` header to update the estimate of the API server's time.
 
-        Writes do not use this method, because handling their result does not need the server's time.
+        Write requests do not need that estimate, so they do not use this method.
         """
         sent = self.clock.monotonic()
         answer = self._exchange(method, path, body, budget)

@@ -230,7 +230,9 @@ class Client:
         return self._alarm.wait(seconds - still)
 
     def wake(self) -> None:
-        """End a `wait` early from another thread, because the permits may have to change."""
+        """Interrupt another thread that is blocked in this client's `wait` method, so that it
+        re-evaluates the permits.
+        """
         self._alarm.mark(ROLLOUT_PERMIT)
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
 """A clock that never jumps, and an estimate of how far the API server's clock differs from it.
 
 Durations between polls use only this monotonic clock, so setting the local or the server's clock cannot change them.
-The local wall clock is read once, to provide the time until the API server first responds.
+The clock starts from the local time, and is set to the API server's time when the first response arrives.
 """
 
 import threading

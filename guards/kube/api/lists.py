@@ -57,7 +57,11 @@ class Pager:
             del answer  # free it before the next one is read
 
     def _resize(self, page_bytes: int, seen: int) -> None:
-        """Adjust the page size toward half of `page_bytes`. At most double it, because a large object may be next."""
+        """Choose how many objects to request next, so that a page is about half of `page_bytes` in size.
+
+        `seen` is the size of the last page in bytes. The count at most doubles, because the next objects may be much
+        larger.
+        """
         fitting = self._count * page_bytes // (2 * max(seen, 1))
         self._count = max(1, min(fitting, 2 * self._count, self._most))
 
@@ -88,9 +92,10 @@ class Versions:
             return self._went_back
 
     def saw(self, uid: object, version: object, what: str) -> None:
-        """Record an object's resourceVersion, and note if it is lower than one seen before.
+        """Record an object's resourceVersion. If it is lower than one seen before, also record that the server returned
+        older state.
 
-        `what` describes the request.
+        `what` names the request in the resulting message.
         """
         if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
             return  # not a valid API object, which its parser will report
@@ -108,10 +113,11 @@ class Versions:
             return self._newest.get(collection)
 
     def accept(self, collection: str, version: int, what: str) -> None:
-        """Record a list's resourceVersion, and raise Unreachable if it is older than one seen before.
+        """Record a list's resourceVersion. Raise Unreachable if it is older than that of an earlier list of the same
+        objects.
 
-        If the lists have been out of date for LONGEST_LAG, raise WentBack instead: etcd may have been restored from a
-        backup.
+        If the server has returned such stale lists for the period LONGEST_LAG, raise WentBack instead, because etcd may
+        have been restored from a backup.
         """
         with self._lock:
             newest = self._newest[collection]
@@ -138,9 +144,10 @@ def read_pages(
     what: str,
     namespace: str,
 ) -> list[T]:
-    """Return the items of all pages, each parsed by `read`.
+    """Return the items of all pages of a Kubernetes list, each parsed by `read`.
 
-    `fetch(token)` returns one page, the first for an empty token, or raises Expired.
+    `fetch(token)` returns the page for a continue token, or the first page if the token is empty. If it raises Expired,
+    the list starts over.
     """
     for _ in range(RESTARTS):
         try:

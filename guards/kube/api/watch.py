@@ -38,7 +38,10 @@ Open = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterat
 
 
 class Alarm:
-    """The kinds that changed since the last `wait`, set by the watching threads."""
+    """A thread-safe set of the Kubernetes kinds that have changed.
+
+    The watch threads add kinds with `mark`. `wait` waits for a change, then returns the kinds and empties the set.
+    """
 
     def __init__(self, sleep: Callable[[float], object]) -> None:
         self._sleep = sleep
@@ -80,8 +83,8 @@ class Collection:
 class Watcher:
     """Watches one Kubernetes kind for the life of the process, and restarts the watch after any failure.
 
-    If events may have been missed, it reports the kind as changed. Before each watch it calls `turn`, which blocks
-    until the rate limit allows the request.
+    If events may have been missed, it reports the kind as changed. The `turn` argument is a function that blocks until
+    the rate limit allows a request. It is called before each watch.
     """
 
     def __init__(
@@ -96,9 +99,10 @@ class Watcher:
         self._monotonic, self._stop = monotonic, stop
         self._bookmark = 0
         self._refused = 0
-        """The resourceVersion that the server rejected as expired.
+        """The resourceVersion that the API server last rejected as expired.
 
-        The kind is then listed again. Later watches ask to resume only from a newer resourceVersion.
+        After such a rejection, the watched kind is listed again. A later watch never asks to resume from this
+        resourceVersion or an older one.
         """
         self._lost = False
 

@@ -34,7 +34,11 @@ def events_of(node: Object) -> list[Event]:
 
 
 def end_of(node: Object) -> Ended | None:
-    """Return the node's `end` event, or None, without decoding the other events."""
+    """Return the `end` event (exit code and status message) from an Argo node's `events` output, or None if there is
+    none.
+
+    The other events in that output are not decoded.
+    """
     return next((event for event in _decoded(_rows(node)[-1:]) if isinstance(event, Ended)), None)
 
 

@@ -1,4 +1,4 @@
-"""The events of a finished run, collected from all attempts of its steps."""
+"""Collect the history of a finished run from the events that each attempt of each step stored in the Argo Workflow."""
 
 from dataclasses import dataclass
 
@@ -41,11 +41,11 @@ def history(workflow: Object) -> History:
 def replaced(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
-    Each step records the count so far when it ends, and so does the exit handler. Any of these values may be lost, so
-    the highest is used.
+    Each step and the exit handler record the running total. Any of those values may be lost, so the highest one is
+    used.
 
-    Older releases of this tool recorded too low a count. For their runs, the replacements in the steps' stored logs
-    (the `timeline` output) are counted too.
+    Older releases of this tool recorded too low a total. For their runs, the replacements are also counted from the
+    steps' stored logs (the `timeline` output).
     """
     readings = [int(value) for node in nodes_of(workflow) if (value := output(node, "replaced")).isdecimal()]
     if ends := _ends(workflow):

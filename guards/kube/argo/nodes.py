@@ -47,11 +47,11 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """Return the results of the Workflow's steps, oldest first. A step that ran more than once appears only with its
-    last result.
+    """Return the result of each of the Workflow's steps, oldest first.
 
-    When preflight runs again, the results from before it are dropped. If it runs again only for the workers, only the
-    workers' results are dropped.
+    A step that ran more than once appears only with its last result. If the preflight step ran again, the results from
+    before that are dropped. If that second preflight covered only the workers, only the workers' earlier results are
+    dropped.
     """
     found: list[Step] = []
     for name, nodes in executions(workflow):

@@ -15,11 +15,11 @@ TRIES = 3
 
 
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
-    """Set a finished step's progress in Argo to 1/1.
+    """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
 
-    The step's last reported progress (N/M) may include pods that it still expected to run, and Argo would count all M
-    as done. Writing the progress file is not enough: Argo's sidecar reports it only once a minute, and not when the
-    step ends.
+    The progress N/M that the step last reported may include pods that never ran, and Argo would count all M as done.
+    Writing 1/1 to Argo's progress file would not work, because Argo's sidecar reports that file only once a minute, and
+    not when the step ends.
     """
     with suppress(KubeError):
         for _ in range(TRIES):

@@ -1,4 +1,8 @@
-"""Read the state of the per-machine steps (rounds) and their hooks from the Argo nodes of the run's Workflow."""
+"""Read from a Workflow's status the state of the Argo steps that run each machine's hooks and display its progress in
+the UI.
+
+The code calls one machine's group of steps a round.
+"""
 
 import json
 import re
@@ -13,9 +17,10 @@ from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_
 from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
-"""The size in bytes of `status.compressedNodes` at which a Workflow counts as too large for more per-machine steps.
+"""The size in bytes of a Workflow's `status.compressedNodes` at which no more Argo steps are added for further
+machines.
 
-Argo fails a Workflow at 1 MiB, and the run's final steps still need room.
+Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
 """
 PHASES = {phase.template: phase for phase in Phase}
 _BAD = ("Failed", "Error")
@@ -36,9 +41,9 @@ def template_of(node: Object) -> str:
 
 
 def display_of(workflow: Object, nodes: Object) -> Display:
-    """Return the state of the Workflow's per-machine steps and hooks. `nodes` are its Argo nodes by ID.
+    """Return the status of the Argo steps that run each machine's hooks and display its progress in the UI.
 
-    Raises Malformed.
+    `nodes` are the Workflow's Argo nodes by ID. Raises Malformed.
     """
     running = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
     stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
@@ -55,8 +60,8 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 
 def shown(nodes: Object) -> int:
-    """Return the sequence number of the latest machine replacement for which the Workflow has started steps, or 0 if
-    none.
+    """Return the sequence number of the latest machine replacement that is displayed in the Argo
+    UI, or 0 if none is.
     """
     chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
@@ -71,10 +76,10 @@ def pools_shown(nodes: Object) -> list[str]:
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
-    """Return the Argo node of the step (control-plane or workers) that supervises a series of per-machine steps.
+    """Return the Argo node of the step named `step` (`control-plane` or `workers`), which supervises the rollout.
 
-    `sequence` is the `id` input of that series, which runs in parallel with the step. Empty until Argo has stored the
-    node.
+    The Workflow can have several such nodes. Each runs in parallel with a loop of per-machine steps, and `sequence`
+    selects one by the `id` input of that loop. Empty until Argo has stored the node.
     """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")
@@ -82,10 +87,10 @@ def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
 
 
 def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
-    """Yield the result of each finished group of hooks, such as one machine's `beforeMachine` hooks, in these Argo
-    nodes.
+    """Yield the result of each finished group of hooks in these Argo nodes. A group is, for example, one machine's
+    `beforeMachine` hooks.
 
-    If the Workflow name `run` is given, skip hooks that ran for another Workflow.
+    If the Workflow's name is given as `run`, skip results that `argo resubmit --memoized` copied from another Workflow.
     """
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))

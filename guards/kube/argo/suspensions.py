@@ -62,7 +62,7 @@ def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
 def approved(workflow: Object, without: str = "") -> frozenset[str]:
     """Return the IDs of the approvals that operators have given by resuming the Workflow.
 
-    `without` is the ID of an Argo approval node that must not be counted.
+    To ignore one approval request, pass the ID of its Argo Suspend node as `without`.
     """
     void = _released(workflow).union(filter(None, [without]))
     asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
@@ -100,10 +100,10 @@ def can_suspend(workflow: Object) -> bool:
 
 
 def _released(workflow: Object) -> set[str]:
-    """Return the IDs of the Argo approval nodes that were ended by the `wait` step, and so not approved by an operator.
+    """Return the IDs of the approval requests that the run's own `wait` step cancelled. They do not count as approved.
 
-    The Workflow's global output is read too: it keeps the latest ID even if `argo retry` deletes the attempt that wrote
-    it.
+    The IDs come from the outputs of the step's attempts. `argo retry` can delete an attempt, so the latest ID is also
+    read from the Workflow's global outputs.
     """
     attempts = (node for node in nodes_of(workflow) if text(node, "templateName") == WAIT)
     return {output(each, RELEASED) for each in (*attempts, mapping(workflow, "status"))} - {""}
@@ -127,7 +127,10 @@ def _is_wait(node: Object) -> bool:
 
 
 def node_for(wait: Wait, run_uid: str, phase: str) -> Object:
-    """Return the Suspend node that Argo creates for a wait, for simulated runs."""
+    """Build the Suspend node that Argo would create for a run that waits for a maintenance window or an approval.
+
+    Simulated runs use it in place of a real node.
+    """
     inputs = {"reason": str(wait.finding), "key": wait.key, "run": run_uid}
     return {
         "type": "Suspend",

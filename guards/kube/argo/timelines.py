@@ -1,4 +1,4 @@
-"""Read the log lines of a Workflow's steps from their node outputs. Each attempt has its own node."""
+"""Read the log lines that a Workflow's steps stored as Argo output parameters. Each retry of a step has its own log."""
 
 import re
 from collections.abc import Iterator

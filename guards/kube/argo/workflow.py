@@ -1,4 +1,4 @@
-"""Determine the result of the run's own Workflow from its nodes, as the exit hook sees them."""
+"""Determine a run's result in its exit handler, from the status of the Argo Workflow's nodes."""
 
 import re
 from dataclasses import replace
@@ -21,18 +21,24 @@ from guards.shared.stages import CONCLUDE, ROUNDS
 from guards.shared.suspension import SUSPEND, WAIT
 
 SETTLE = timedelta(seconds=30)
-"""The time allowed for Argo's controller to store the nodes that just finished. After that the outcome is unknown."""
+"""How long the exit handler waits for Argo to record the steps that just finished in the Workflow's status.
+
+If they are not recorded by then, the run's outcome is unknown.
+"""
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""Matches the names of the Argo nodes inside the exit handler or the per-machine steps.
+"""Matches the names of the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
 
-The search for a failed user-added step ignores these nodes. If a per-machine step fails, the control-plane or workers
-step handles the failure.
+These nodes belong to the exit handler, or to the steps that run each machine's hooks and display its progress. If one
+of the latter fails, the `control-plane` or `workers` step handles that failure.
 """
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
-"""The node types that can fail on their own. A group node only repeats the failure of a member."""
+"""The Argo node types that can fail on their own.
+
+A node that only groups others, such as Steps, just repeats their failure.
+"""
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
 
@@ -149,10 +155,11 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _of_finished(steps: list[Step]) -> Result | None:
-    """Return the run's result, given that all its steps so far succeeded. None if the run still had steps to execute.
+    """Return the result of a run in which no step has failed. Return None if the run had not yet executed all its
+    steps.
 
-    The `preflight` step may run again after the `control-plane` step. If it then finds the workers up to date, the
-    rollout is complete.
+    A run can also end with a second `preflight` step, after the `control-plane` step. If that preflight finds the
+    workers up to date, the rollout is complete.
     """
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:

@@ -227,10 +227,9 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
 
 
 def _belongs(row: MachineRow, rows: Rows, owners: _Owners) -> tuple[str, str, tuple[str, ...]]:
-    """Return a Machine's pool name, the reason why it is orphaned, and the reasons why it is outdated.
+    """Return a triple for a Machine: its pool's name, why it is orphaned, and why it is outdated.
 
-    An orphaned Machine has only the second value, and the other two are empty. For a Machine in a pool, the second is
-    empty.
+    For an orphaned Machine, only the reason why it is orphaned is set. For a Machine in a pool, that reason is empty.
     """
     if row.cluster != rows.cluster.name:
         return "", f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName", ()

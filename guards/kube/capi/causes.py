@@ -143,9 +143,9 @@ def _without_scaling_summary(message: str) -> str:
 
 
 def _own(item: Object, version: str, *kinds: str) -> Condition:
-    """Return the first of the condition types `kinds` that the Machine has.
+    """Look up the condition types in `kinds` in order, and return the first condition that the Machine has.
 
-    Read the v1beta2 conditions, or the old-format ones if the Machine has no v1beta2 conditions.
+    The v1beta2 conditions are searched. If the Machine has none, its v1beta1 conditions are searched instead.
     """
     where = NEW[version] if items(item, *NEW[version]) else OLD[version]
     return next((found for kind in kinds if (found := condition(item, where, kind)).found), Condition())
@@ -165,7 +165,11 @@ def _detail(item: Object, version: str, *kinds: str) -> tuple[str, str]:
 
 
 def _summary(message: str) -> dict[str, str]:
-    """Split the message of Ready into condition type -> message. Text before the first entry has an empty type."""
+    """Parse the message of a Ready condition, which has lines such as `* NodeHealthy: ...`, into a dict by condition
+    type.
+
+    Any text before the first such line is stored under the key "".
+    """
     parts = ["", *_SUMMARY_ENTRY.split(message)]
     return {kind: detail.strip().removeprefix("* ") for kind, detail in zip(parts[::2], parts[1::2], strict=True)}
 

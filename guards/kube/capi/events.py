@@ -26,8 +26,9 @@ REPORTER = "capi-rollout"
 @dataclass(frozen=True, slots=True)
 class _News:
     key: str
-    """A stable identifier that becomes part of the Kubernetes Event's name, so that a duplicate Event fails with
-    AlreadyExists.
+    """A stable identifier of what the Kubernetes Event reports.
+
+    It becomes part of the Event's name, so that creating the same Event twice fails with AlreadyExists.
     """
     action: str
     reason: str

@@ -17,7 +17,10 @@ Origins = dict[Reference, Reference | None]
 
 
 class _CannotTell(Exception):
-    """Raised with the reason why the infrastructure machines of one kind cannot be read."""
+    """Raised if the objects of an infrastructure machine kind, such as MetalMachine, cannot be read.
+
+    The message gives the reason.
+    """
 
 
 @dataclass
@@ -40,7 +43,8 @@ class Infrastructure:
     def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
-        A reference in `named` may have an empty name. It then only tests that objects of its kind can be read.
+        `named` holds references to the infrastructure machines. For a reference with an empty name, this only checks
+        that objects of its kind can be read.
         """
         found: Origins = {}
         reasons = []
@@ -80,9 +84,10 @@ class Infrastructure:
             raise _CannotTell(_not_served(kind, error)) from error
 
     def _check_permissions(self, kind: Kind) -> None:
-        """Raise _CannotTell unless the kind may be read.
+        """Raise _CannotTell unless RBAC allows reading this kind.
 
-        A grant is cached, and a denial is rechecked at each full relist.
+        A positive answer is cached until a read is denied. A denial is cached until the next periodic relist of all
+        kinds.
         """
         if kind in self._granted:
             return

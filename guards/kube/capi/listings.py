@@ -67,10 +67,10 @@ class Listings:
         return found
 
     def named(self, kind: Kind, read: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
-        """Return the parsed objects of a kind by key, fetching individually any in `needed` that the list lacks.
+        """Return the parsed objects of a kind. Any object in `needed` that the list response lacks is fetched by name.
 
-        `needed` maps names to keys. The list uses a label that an object may lack or lose, so absence from it does not
-        prove that the object is gone.
+        The list request selects by a label that an object may lack or lose, so an unlisted object may still exist.
+        `needed` maps each object's name to its key in the returned dict.
         """
         rows = self.all(kind, read)
         known = {key for key, _ in rows}

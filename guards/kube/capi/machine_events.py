@@ -14,9 +14,11 @@ from guards.kube.ports import ManagementCluster, Object
 def machine_events(
     cluster: ManagementCluster, namespace: str, adapter: Adapter, machines: Iterable[MachineRow]
 ) -> dict[str, MachineEvent] | None:
-    """Return the newest Kubernetes event that explains each control-plane Machine's state, by Machine name.
+    """Return the newest Kubernetes Event in which the provider explains why it delays a control-plane Machine's
+    deletion, by Machine name.
 
-    None if events may not be listed. Sends no request unless the adapter needs such an event. Raises KubeError.
+    Return None if listing Events is not allowed. No request is sent if no Machine's state needs such an explanation.
+    Raises KubeError.
     """
     asked = {(m.uid, reason): m.name for m in machines if m.member and (reason := adapter.explaining_event(m.member))}
     if not asked:

@@ -38,7 +38,10 @@ def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reas
 
 
 def unfinished(deployment: PoolRow, sets: Collection[PoolRow], why: Reasons) -> tuple[str, ...]:
-    """Return why the MachineDeployment's rollout is unfinished, regardless of the state of its machines."""
+    """Return the reasons why the MachineDeployment's rollout is unfinished, judging only by its MachineSets.
+
+    Either an old MachineSet still has replicas, or there is no MachineSet for the current template yet.
+    """
     old = [one for one in sets if why[one.uid] and _left(one)]
     found = [f"{_what(one, deployment, why[one.uid])} still has {_left(one)} replicas" for one in old]
     if all(why[one.uid] for one in sets):

@@ -48,7 +48,8 @@ _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
 FIRST_RECONCILE = timedelta(minutes=1)
 """The time that Cluster API is assumed to need to set a new Machine's conditions for the first time.
 
-A condition with a later transition time may have had a different value before.
+If a condition's last transition is more than this after the Machine's creation, the condition may have had another
+value before.
 """
 
 LONGEST_DELETION = 600
@@ -78,9 +79,10 @@ class MachineRow(MachineFacts):
     owner: Owner
     """The kind and UID of the Machine's controller. Both are empty if it has none."""
     sight: Sight | None
-    """The Machine's readiness, availability and connectivity, read from its v1beta2-style conditions.
+    """The Machine's health, read from its v1beta2-style conditions. None if it has no such conditions.
 
-    None if the Machine has no such conditions.
+    It states whether the Machine is Ready and Available, and whether Cluster API has lost its connection to the
+    workload cluster.
     """
     stand_in: Sight | None
     """The Machine's health according to its legacy v1beta1 conditions.
@@ -172,7 +174,11 @@ def _member(item: Object, version: str) -> Member:
 
 
 def _cause(item: Object, version: str, *, bootstrap: bool, infrastructure: bool) -> str:
-    """Return why the Machine is not Ready. The flags indicate the provisioning stages that it still waits for."""
+    """Return why the Machine is not Ready.
+
+    `bootstrap` is true if the Machine is still waiting for its bootstrap data, and `infrastructure` if it is still
+    waiting for its infrastructure.
+    """
     if bootstrap:
         return causes.bootstrap_cause(item, version)
     return causes.infrastructure_cause(item, version) if infrastructure else causes.not_ready_cause(item, version)
@@ -186,13 +192,12 @@ def _sight(item: Object, where: tuple[str, ...]) -> Sight:
 
 
 def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """Return whether a control-plane Machine's readiness gates show nothing worse than lost connectivity.
+    """Return whether each readiness gate of a control-plane Machine is either True, or Unknown due to a failed
+    connection.
 
-    Each gate must be True, or Unknown because of a failed connection. KubeadmControlPlane sets a gate of every Machine
-    to Unknown after a single failed connection to etcd.
-
-    Gates that are all True count too. A different controller computes Ready from them, so Ready can stay Unknown for a
-    moment after they recover.
+    KubeadmControlPlane sets a readiness gate of every Machine to Unknown after a single failed connection to etcd. The
+    result is also True if all of the gates are True. That is because a different controller computes Ready from them,
+    so Ready can stay Unknown for a moment after they recover.
     """
     gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
     unmet = (each for each in gates if each.status is not Ready.TRUE)
@@ -247,7 +252,11 @@ def _of_type(item: Object, kind: str) -> list[str]:
 
 
 def _node_ready(item: Object, version: str) -> Condition:
-    """Return the Node's own Ready condition. Before Cluster API 1.9, return NodeHealthy, which includes pressure."""
+    """Return the Machine's NodeReady condition, which mirrors the Ready condition of its Node.
+
+    Before Cluster API 1.9 there is no such condition, so return NodeHealthy. That one also reflects memory, disk and
+    PID pressure on the Node.
+    """
     where = NEW[version]
     return condition(item, where, "NodeReady") if items(item, *where) else condition(item, OLD[version], "NodeHealthy")
 

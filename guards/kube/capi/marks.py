@@ -1,4 +1,8 @@
-"""Recheck just before a reboot or delete that nothing was paused or put on hold, and the Machine is unchanged."""
+"""The last check before a stuck machine is rebooted or deleted.
+
+It confirms that the Cluster and the pool are not paused, that the Cluster has no hold annotation, and that the Machine
+is unchanged.
+"""
 
 from guards.core.model import Machine, Pool
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT

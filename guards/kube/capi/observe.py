@@ -58,20 +58,33 @@ class Observer:
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
     pace: Pace = field(init=False)
-    """The rate limiter for polls triggered by watch events. It is reset whenever a machine makes progress."""
+    """Limits how often watch events may trigger a poll.
+
+    The full burst allowance is restored whenever a machine makes progress.
+    """
     _whole_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
     _moving: frozenset[Scope] = frozenset()
-    """The parts of the cluster (control plane, workers) in which a machine was seen deleting or not Ready.
+    """Where a deleting or not Ready machine has been seen: in the control plane, among the workers, or both.
 
-    Their pools are read even if the run does not roll them out.
+    The pools there are read even if the run does not roll them out. For example, a workers-only run also reads the
+    control plane once one of its machines is down.
     """
     _workers: frozenset[str] = frozenset()
-    """UIDs of the workers that were not being deleted at the last poll."""
+    """The UIDs of the worker Machines that were not being deleted at the last poll.
+
+    If one of them has since begun deleting or is gone, the MachineSets and MachineDeployments are listed again.
+    """
     _denied: str = ""
-    """Why the pools outside the run's scope cannot be read."""
+    """A note with the API error that prevented reading the pools that this run does not roll out.
+
+    Empty if there was none.
+    """
     _adapter: Adapter | None = None
-    """The adapter that last read the control plane. It is tried first until the next full relist."""
+    """The provider-specific parser that last read the control-plane object.
+
+    It is tried before the other parsers until all objects are listed again.
+    """
     _generation: int | None = None
     """The control plane's generation at the last poll."""
     _unfinished: bool = False
@@ -110,14 +123,17 @@ class Observer:
 
     @property
     def kinds(self) -> frozenset[Kind]:
-        """Return the kinds that the last poll read. Passing them to `poll` rereads all of them."""
+        """Return the Kubernetes kinds that the last poll read.
+
+        Pass them to `poll` to force a fresh list of each one.
+        """
         return self._listings.kinds
 
     def _rows(self) -> Rows:
         """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.
 
-        Once a machine of any other pool is deleting or not Ready, read all pools. No other run may be watching that
-        machine, because other runs queue behind this one.
+        Once a machine outside those pools is deleting or not Ready, read all pools. This run has to monitor that
+        machine too, because any other run for the cluster is queued behind this one.
         """
         ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
         found = self._rows_of(ours)
@@ -179,8 +195,9 @@ class Observer:
     def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
         """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
 
-        Reads at the old API version do not show the new fields. So there are only two clues: the control plane's
-        generation has changed, or a Machine has the newer provider's pre-terminate hook.
+        This cannot be seen directly, because reads at the old API version do not show the new fields. So an upgrade is
+        suspected if the control plane's generation has changed, or if a Machine has the newer provider's pre-terminate
+        hook.
         """
         preferred, current = registry.of_kind(control_plane.kind)[0], self._adapter
         if current is None or current.provider == preferred.provider:
@@ -204,7 +221,8 @@ class Observer:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
     def _with_origins(self, seen: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
-        """Return `seen` with the templates and bootstrap configs from which the control-plane machines were created.
+        """Return the polled objects (`seen`), extended with the templates and bootstrap configs from which the
+        control-plane machines were created.
 
         Machines that are being deleted are skipped.
         """

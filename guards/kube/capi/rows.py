@@ -63,17 +63,21 @@ class PoolRow:
     template: Template = NO_TEMPLATE
     """MachineDeployment and MachineSet: the machine template."""
     move_sources: tuple[str, ...] = ()
-    """The names of the MachineSets that are moving their Machines to another MachineSet for an in-place update.
+    """The names of the MachineSets that are handing their Machines over for an in-place update, according to this
+    MachineSet's annotations.
 
-    The names are read from this MachineSet's annotations, and may include its own name.
+    If this MachineSet is handing over Machines itself, its own name is included.
     """
     ready: int | None = None
-    """MachineSet: its number of Ready machines, as the admission policy reads it."""
+    """The `readyReplicas` in a MachineSet's status, which is the same field that the admission policy reads.
+
+    None for other kinds.
+    """
     rollout_after: datetime | None = None
     min_ready: timedelta = timedelta(0)
     """MachineDeployment: its `minReadySeconds`."""
     gates: bool = False
-    """MachineDeployment: whether its machines have readiness gates."""
+    """Whether the machines have readiness gates. Set only for a MachineDeployment."""
     deletion_order: str = ""
     skipped_checks: tuple[str, ...] = ()
     """MachineDeployment: the preflight checks that Cluster API skips before creating a machine."""

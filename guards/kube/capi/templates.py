@@ -26,15 +26,17 @@ SHOWN = 8
 class Fingerprints:
     """A hash of each field of a TalosConfigSpec, used to compare specs without keeping their secrets.
 
-    Equality matches the Talos provider's comparison, except that an empty field equals an absent one (see `empty`).
+    Two instances compare as the Talos provider compares the specs, except that an empty field equals an absent one
+    here. The attribute `empty` lists the empty fields, so that callers can still detect that difference.
     """
 
     values: Mapping[str, str]
     """The hash of each field's value, by field name. Fields that are absent, null or empty are left out."""
     empty: frozenset[str] = field(default=frozenset(), compare=False)
-    """The names of the fields that are present but empty.
+    """The names of the TalosConfigSpec's fields that are present but empty.
 
-    The provider's Go code treats an empty list, or a pointer to an empty object, as different from an absent one.
+    They matter because the Talos provider's Go code treats an empty list, or a pointer to an empty object, as different
+    from an absent one.
     """
 
 
@@ -109,9 +111,10 @@ def _shown(fingerprints: Fingerprints, name: str) -> str:
 
 
 def only_empty_in_one(have: Fingerprints, want: Fingerprints) -> set[str]:
-    """Return the Talos config fields that are empty on one side (`have` or `want`) and absent on the other.
+    """Return the Talos config fields that are empty in one of the two configs and absent from the other.
 
-    The Talos provider counts that as a difference, although the two fingerprints compare equal.
+    The Talos provider treats an empty and an absent field as different. Comparing the fields' hashes in `have` and
+    `want` would miss that difference.
     """
     apart = have.empty ^ want.empty
     return {path for path in apart if _value(have, path) == _value(want, path)}

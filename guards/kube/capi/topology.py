@@ -59,9 +59,10 @@ def topology_name(deployment: Object) -> str:
 
 
 def pending_for_control_plane(topology: Topology | None, version: str) -> str:
-    """Return a message if the topology controller has yet to upgrade the control plane, otherwise an empty string.
+    """Return a message if Cluster API's topology controller has yet to write the next Kubernetes version to the control
+    plane. Otherwise return "".
 
-    An upgrade across several minor versions passes through intermediate ones. The result is also empty if the control
+    An upgrade across several minor versions passes through intermediate versions. Nothing is pending while the control
     plane is at the current intermediate version, because the workers may have to catch up first.
     """
     if topology is None or version in (topology.version, topology.step):

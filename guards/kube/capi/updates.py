@@ -72,10 +72,12 @@ def old_kubelet(item: Object) -> str:
 
 
 def sources(machine_set: Object) -> tuple[str, ...]:
-    """Return the names of the MachineSets from which Machines are being moved for an in-place update.
+    """Return the names of the MachineSets that are handing over Machines for an in-place update, according to this
+    set's annotations.
 
-    They come from this set's move-to and receive-from annotations. Both are read because the gate rejects the write
-    that annotates and scales down the old set, but admits the one that annotates the receiving set.
+    The result includes this set if it has a move-to annotation, and the sets that its receive-from annotation lists.
+    The move-to annotation alone is not enough. It is written together with the old set's scale-down, which the gate
+    rejects, while the write of receive-from is admitted.
     """
     own = (machine_set["metadata"]["name"],) if annotation(machine_set, _MOVES_TO) else ()
     return (*own, *_listed(machine_set, _RECEIVES_FROM))

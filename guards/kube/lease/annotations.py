@@ -72,8 +72,8 @@ def fits(ledger: LeaseState) -> bool:
 def without_details(memory: RunState) -> RunState:
     """Return the run state without its per-machine details, so that it fits into the Lease.
 
-    A pod that resumes from this reduced state cannot remediate. It also lacks each machine's last known state, so it
-    cannot exempt unreachable machines from the budget.
+    A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
+    machines were healthy before an outage, so unreachable machines count against the unavailability budget.
     """
     return replace(
         memory,
@@ -154,9 +154,9 @@ def _outcome(lease: Object) -> LastRun | None:
 
 
 def _once_each(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> None:
-    """Raise Malformed if the Lease records the same remediation action twice for one Machine.
+    """Raise Malformed if the Lease records two reboots, or two deletes, of the same Machine.
 
-    Invariant S-5 forbids that.
+    Remediation never repeats an action on a Machine (safety invariant S-5), so such data is invalid.
     """
     counted = [(act.uid, act.action) for act in acts if not act.given_back]
     for act in acts:

@@ -13,9 +13,9 @@ from guards.shared.naming import attention_lease_name
 
 
 def publish_attention(cluster: ManagementCluster, parameters: Parameters, since: datetime | None) -> None:
-    """Publish since when the run has been waiting for an operator, so that a Prometheus alert can fire.
+    """Store the time at which the run began waiting for an operator, so that a Prometheus alert can fire.
 
-    The time is stored as the `renewTime` of a separate Lease, and is cleared if `since` is None. Raises KubeError.
+    The time goes into the `renewTime` of a separate Lease, and is cleared if `since` is None. Raises KubeError.
     """
     namespace, name = parameters.cluster_namespace, attention_lease_name(parameters.cluster_name)
     spec: Object = {"renewTime": f"{since:%Y-%m-%dT%H:%M:%S.%fZ}"} if since else {}

@@ -1,7 +1,9 @@
-"""The Lease lock: a Lease in the Cluster's namespace that one Workflow holds at a time, with state in its annotations.
+"""A per-cluster lock: a Lease in the Cluster's namespace that one Workflow holds at a time, with state in its
+annotations.
 
-The Argo mutex provides the visible queue, but it exists only in a controller's memory and does not stop a zombie pod.
-Every write here is a compare-and-swap on the resourceVersion, so only the sole holder can record a remediation action.
+Runs also queue on an Argo mutex, which makes the queue visible. That alone is not enough: the mutex exists only in the
+Argo controller's memory, and does not stop a leftover pod of an earlier run. Every write to the Lease is a
+compare-and-swap on its resourceVersion, so only the holder can record a reboot or delete.
 """
 
 from dataclasses import dataclass, replace
@@ -36,8 +38,8 @@ class Unreadable(Exception):
 class Holder:
     """The Workflow that holds the Lease.
 
-    Its namespace identifies the installation of this tool, because each installation keeps its WorkflowTemplate in its
-    own namespace.
+    This tool can be installed several times in a management cluster, each time with its WorkflowTemplate in a different
+    namespace. The Workflow's namespace therefore shows which installation it belongs to.
     """
 
     namespace: str
@@ -80,23 +82,25 @@ class LeaseLock:
 
     @property
     def ledger(self) -> LeaseState:
-        """Return the state in the Lease, as last read or written."""
+        """Return the data stored in the Lease's annotations, as this object last read or wrote it."""
         return self._ledger
 
     @property
     def renewed_at(self) -> datetime | None:
-        """Return the Lease's `renewTime` as this pod found it, if this run already held the Lease, as after a pod
-        restart. Otherwise None.
+        """Return when this run last renewed the Lease before the current pod started, for example before a pod restart.
+
+        Return None if this run did not hold the Lease when the pod first read it.
         """
         return self._renewed_at
 
     def acquire(self, *, first_pod: bool) -> str | None:
         """Try to acquire the Lease. Return None on success, otherwise the reason for the failure.
 
-        `first_pod` means that this is the run's first pod. A run may wait for a Lease that it has never held.
+        `first_pod` is true in the run's first pod. A run that has never held the Lease may wait and try again.
 
-        If the run held the Lease before, and it has since been deleted or taken by another run, it is lost for good.
-        The run cannot know what was done in between, and a new, empty Lease would reset the remediation budget.
+        A run never regains a Lease that it held and that was then deleted or taken by another run. It cannot know what
+        happened in the meantime. Creating a new, empty Lease would also erase the count of reboots and deletes that
+        limits remediation.
         """
         if self.held or self.lost:
             return self.lost
@@ -196,7 +200,7 @@ class LeaseLock:
     # -- the current holder
 
     def _standing(self, lease: Object, holder: str) -> str | None:
-        """Return why another holder's Lease may not be taken over, or None if it may."""
+        """Return why this run may not take over the Lease from its current holder, or None if it may."""
         reason = self._alive(holder)
         if reason:
             return reason

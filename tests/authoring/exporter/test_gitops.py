@@ -219,7 +219,7 @@ def test_export_fails_if_image_tags_of_kustomization_and_config_differ_unless_as
 
 
 @pytest.mark.thorough
-def test_export_warns_if_an_image_pin_has_both_new_tag_and_digest_and_the_image_flag_rewrites_the_pin(
+def test_export_warns_that_renovate_skips_a_kustomize_image_entry_with_separate_tag_and_digest_fields(
     site: Site, gitops: Path
 ) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"

@@ -91,7 +91,7 @@ def test_talosctl_rejects_the_same_talos_patches_as_the_built_in_checks(tmp_path
             assert (rejection and rejection.patch) == culprit, (case, rejection)
 
 
-def test_generic_installer_image_is_rejected_for_talos_1_14(tmp_path: Path) -> None:
+def test_export_rejects_a_patch_that_uses_the_generic_installer_image_for_talos_1_14(tmp_path: Path) -> None:
     image = "machine: {install: {image: 'ghcr.io/siderolabs/installer:v1.%d.0'}}"
     assert refused(site_with(tmp_path, [image % 14])) == [0]
     assert refused(site_with(tmp_path, [image % 14, image % 13])) == []
@@ -124,7 +124,7 @@ def test_ambiguous_unquoted_scalar_in_patch_is_rejected_and_quoted_one_is_kept(
     assert f'"{typed}"' in text
 
 
-def test_ambiguous_scalar_is_detected_through_yaml_alias(tmp_path: Path) -> None:
+def test_export_rejects_an_ambiguous_yaml_value_such_as_off_even_if_it_comes_from_an_alias(tmp_path: Path) -> None:
     patches = ["machine: {install: {wipe: &no off}}", "machine: {sysfs: {a: *no}}"]
     assert refused(site_with(tmp_path, patches)) == [1]
 

@@ -115,7 +115,9 @@ def test_quoted_values_in_talos_patches_are_exported_verbatim(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("resaved", [False, True])
-def test_keep_bom_option_keeps_objects_unchanged_with_or_without_bom_in_file(resaved: bool, tmp_path: Path) -> None:
+def test_keep_bom_option_keeps_exported_objects_the_same_even_if_a_patch_loses_its_byte_order_mark(
+    resaved: bool, tmp_path: Path
+) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "rollout.yaml", "file: time.yaml", "{file: time.yaml, keepBom: true}")
     if resaved:
@@ -124,7 +126,7 @@ def test_keep_bom_option_keeps_objects_unchanged_with_or_without_bom_in_file(res
     assert objects(tmp_path) == before
 
 
-def test_exported_objects_change_if_a_patch_file_loses_its_byte_order_mark_but_not_if_it_gains_one(
+def test_removing_the_byte_order_mark_from_a_patch_file_changes_the_exported_manifests(
     tmp_path: Path,
 ) -> None:
     before = restored(tmp_path, "bom")
@@ -148,7 +150,7 @@ def as_windows_checks_out(folder: Path, mark: bytes = b"") -> None:
         path.write_bytes(mark + data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n"))
 
 
-def test_export_detects_bom_in_previously_exported_patch_despite_crlf_line_endings(tmp_path: Path) -> None:
+def test_export_fails_on_a_previously_exported_byte_order_mark_even_with_crlf_line_endings(tmp_path: Path) -> None:
     restored(tmp_path, "bom")
     as_windows_checks_out(tmp_path)
     assert run(tmp_path)[0] == 2

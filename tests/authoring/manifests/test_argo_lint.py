@@ -35,7 +35,9 @@ def workflows(files: Any) -> str:
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
-def test_the_exported_workflows_are_valid(which: str, request: pytest.FixtureRequest, lint: Lint) -> None:
+def test_argo_lint_finds_no_errors_in_the_exported_workflows(
+    which: str, request: pytest.FixtureRequest, lint: Lint
+) -> None:
     done = lint(workflows(request.getfixturevalue(which)))
     assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
 
@@ -53,7 +55,9 @@ def test_argo_lint_fails_on_a_typo_in_exported_workflows(right: str, wrong: str,
 
 
 @pytest.mark.parametrize("waits", [{}, {"approval": {"beforeWorkers": True}, "windows": ["sat 22:00 6h"]}])
-def test_a_template_with_a_concurrency_limit_is_valid(waits: dict[str, Any], lint: Lint, tmp_path: Path) -> None:
+def test_argo_lint_accepts_a_workflow_template_that_limits_concurrent_clusters(
+    waits: dict[str, Any], lint: Lint, tmp_path: Path
+) -> None:
     site = yaml.safe_load((Path(__file__).parents[3] / "rollout.yaml").read_text())
     (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "maxConcurrentClusters": 2} | waits))
     done = lint(yaml.safe_dump(build(tmp_path / "rollout.yaml")))

@@ -54,7 +54,7 @@ def with_argo(site: Site, **argo: object) -> Site:
     return Site.model_validate(site.model_dump(by_alias=True) | {"argo": argo})
 
 
-def test_report_exit_handler_runs_once_despite_workflow_defaults(site: Site) -> None:
+def test_report_step_is_never_retried_even_if_argos_workflow_defaults_configure_retries(site: Site) -> None:
     spec, steps = effective(template.build(site))
     retry = steps[spec["onExit"]]["retryStrategy"]
     assert (spec["onExit"], retry["limit"]) == ("report", "0")
@@ -102,7 +102,7 @@ def test_argo_deadline_setting_determines_workflow_active_deadline_seconds(
 @pytest.mark.parametrize(
     "argo", [{"deadline": "0s"}, {"deadline": "8761h"}, {"deadline": "48"}, {"instanceID": ""}, {"instanceID": "{{a}}"}]
 )
-def test_invalid_argo_deadline_or_instance_id_is_rejected(site: Site, argo: Spec) -> None:
+def test_config_validation_rejects_an_invalid_argo_deadline_or_instance_id(site: Site, argo: Spec) -> None:
     with pytest.raises(ValidationError, match=next(iter(argo))):
         with_argo(site, **argo)
 

@@ -114,7 +114,7 @@ def test_a_misspelt_name_in_worker_order_is_reported(site: Site, tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_toggling_enforce_mode_prints_manual_steps_and_disabling_it_removes_gate_files(
+def test_export_prints_the_kubectl_command_to_run_when_enforce_mode_is_turned_on_or_off(
     site: Site, watch_site: Site, tmp_path: Path
 ) -> None:
     (enabled,) = export(site, tmp_path).notes
@@ -140,7 +140,7 @@ def test_workflow_template_description_explains_watch_or_enforce_mode_only_if_a_
 @pytest.mark.parametrize(
     ("before", "after", "errors"), [(True, True, 0), (False, False, 2), (True, False, 2), (False, True, 2)]
 )
-def test_verify_lets_one_commit_change_several_worker_pools_only_in_enforce_mode_before_and_after_it(
+def test_verify_lets_a_commit_change_several_worker_pools_only_if_enforce_mode_is_on_and_stays_on(
     site: Site, before: bool, after: bool, errors: int, tmp_path: Path
 ) -> None:
     """Gates of another cluster, or of a cluster with the same name in another namespace, do not count."""

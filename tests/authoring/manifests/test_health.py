@@ -83,7 +83,7 @@ def test_machine_deployment_health_message_shows_paused_annotation(value: str, o
     assert (status, message.split(",")[0]) == ("Healthy", "paused")
 
 
-def test_machine_deployment_waiting_for_control_plane_minor_upgrade_is_healthy_so_sync_continues(
+def test_argo_cd_rates_a_machine_deployment_healthy_while_it_waits_for_a_control_plane_upgrade(
     ours: dict[str, str],
 ) -> None:
     """The recording shows the deadlock: a new minor version applied to the MachineDeployment but
@@ -127,7 +127,7 @@ def test_talos_control_plane_has_the_expected_argo_cd_health_at_each_stage_of_a_
         (lambda o: o["metadata"].update(annotations={"cluster.x-k8s.io/paused": "true"}), "Suspended"),
     ],
 )
-def test_stale_unknown_failed_or_paused_control_plane_is_not_healthy(
+def test_argo_cd_does_not_show_a_control_plane_as_healthy_if_it_is_stale_unknown_failed_or_paused(
     change: Callable[[Object], Any], expected: str, ours: dict[str, str]
 ) -> None:
     control_plane = at("workers-gone", CONTROL_PLANES)

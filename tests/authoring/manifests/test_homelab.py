@@ -48,14 +48,16 @@ def test_kustomization_lists_every_file_in_the_folder() -> None:
 
 
 @pytest.mark.parametrize("name", BY_NAME, ids=lambda name: "/".join(name))
-def test_object_references_resolve_and_never_point_to_a_later_sync_wave(name: tuple[str, str]) -> None:
+def test_example_manifests_refer_only_to_objects_that_exist_in_the_same_or_an_earlier_sync_wave(
+    name: tuple[str, str],
+) -> None:
     document = BY_NAME[name]
     for reference in references(document["spec"]):
         assert reference in BY_NAME, f"{name} refers to {reference}, which the overlay does not hold"
         assert wave(BY_NAME[reference]) <= wave(document)
 
 
-def test_reference_helper_finds_cluster_and_machine_deployment_references() -> None:
+def test_helper_of_these_tests_finds_the_objects_that_a_cluster_and_a_machine_deployment_refer_to() -> None:
     assert references(BY_NAME["Cluster", "homelab"]["spec"]) == [
         ("MetalCluster", "homelab"),
         ("TalosControlPlane", "homelab-control-plane"),

@@ -68,7 +68,9 @@ def test_doubled_braces_and_dollar_signs_in_hook_source_are_preserved(tmp_path: 
     ("body", "code", "result"),
     [("print(values['pool'])", 0, "p\n"), ("return values['a-b']", 0, "1.10\n"), ("raise OSError", 1, "")],
 )
-def test_script_hook_result_is_return_value_or_else_stdout(body: str, code: int, result: str, tmp_path: Path) -> None:
+def test_result_of_a_python_hook_is_its_return_value_or_else_what_it_prints(
+    body: str, code: int, result: str, tmp_path: Path
+) -> None:
     done = run(mine(tmp_path, f"@script()\ndef hook(**values): {body}", **{"with": {"a-b": "1.10"}}), pool="p")
     assert (done.returncode, done.stdout) == (code, result)
 

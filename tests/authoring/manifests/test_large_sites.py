@@ -85,7 +85,7 @@ def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     assert (lost.enforce, lost.max_remediations) == (False, 0)
 
 
-def test_argo_cd_health_check_of_large_fleet_shows_submit_command_without_embedding_cluster_names() -> None:
+def test_argo_cd_health_script_builds_the_submit_command_without_containing_a_list_of_cluster_names() -> None:
     site = Site.model_validate(fleet(60, spread=True))
     (script,) = (lua for kind, lua in checks(site).items() if kind.name == "MachineDeployment")
     status = {"conditions": [{"type": "RollingOut", "status": "True"}]}

@@ -77,7 +77,7 @@ def test_exported_pools_use_rolling_update_with_zero_surge(files: Any) -> None:
     assert control_plane["spec"]["rolloutStrategy"] == {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0}}
 
 
-def test_control_plane_has_cluster_name_label_for_the_trigger(files: Any) -> None:
+def test_exported_control_plane_has_the_cluster_name_label_that_the_argo_events_sensor_needs(files: Any) -> None:
     (control_plane,) = files["homelab/talos-control-plane.yaml"]
 
     assert control_plane["metadata"]["labels"]["cluster.x-k8s.io/cluster-name"] == "homelab"

@@ -18,7 +18,7 @@ def test_control_plane_step_runs_before_workers_step(template: Template) -> None
     assert [step["name"] for step in steps(template)] == [*STEPS, "not-terminated"]
 
 
-def test_failed_steps_continue_so_that_report_can_run(template: Template) -> None:
+def test_workflow_continues_after_a_failed_step_so_that_the_report_step_can_run(template: Template) -> None:
     assert all(step(template, name).get("continueOn") == {"failed": True, "error": True} for name in STEPS)
 
 
@@ -70,7 +70,9 @@ def test_decision_output_of_the_preflight_step_has_the_default_value_unknown(tem
     assert decision["valueFrom"].get("default") == "unknown"
 
 
-def test_when_conditions_tolerate_missing_preflight_outputs(template: Template) -> None:
+def test_argo_when_expressions_never_refer_directly_to_a_step_output_because_it_may_be_missing(
+    template: Template,
+) -> None:
     """A `when` condition must not refer directly to a step output: if that is missing, Argo retries forever (observed
     on 3.7.18).
     """

@@ -44,7 +44,9 @@ def test_build_without_age_key_fails_and_names_the_file(repository: Encrypted, k
     assert FILE in done.stderr
 
 
-def test_build_without_kustomize_plugin_flags_fails(repository: Encrypted, kustomize: str) -> None:
+def test_kustomize_build_of_an_overlay_with_encrypted_secrets_fails_without_the_plugin_flags(
+    repository: Encrypted, kustomize: str
+) -> None:
     done = repository.run(kustomize, "build", str(repository.overlay))
 
     assert (done.returncode != 0, done.stdout) == (True, "")

@@ -27,7 +27,7 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_fleet_semaphore_is_held_while_a_scope_is_rechecked_and_rolled_out_but_not_while_the_run_waits(
+def test_run_holds_the_fleet_semaphore_while_it_rolls_out_but_not_while_it_waits_for_approval_or_checks(
     scope: str, more: dict[str, Any]
 ) -> None:
     """The variant with health checks also gets a wait step, because such a run can be suspended to release the

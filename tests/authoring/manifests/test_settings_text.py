@@ -103,7 +103,9 @@ def test_changing_the_soak_time_changes_one_line_of_the_exported_manifests(clust
 
 
 @pytest.mark.parametrize("separate", [False, True])
-def test_exported_template_holds_the_cluster_settings_once_and_other_steps_use_a_yaml_alias(separate: bool) -> None:
+def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_through_a_yaml_alias(
+    separate: bool,
+) -> None:
     site = Site.model_validate(fleet(40, spread=False)) if separate else site_with(POOLS)
     text = rendered(site)[FILE]
     assert settings.are_separate(site) is separate
@@ -129,7 +131,7 @@ def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_yaml_settings_give_steps_same_parameters_as_legacy_json(seed: int) -> None:
+def test_settings_exported_as_yaml_give_the_same_run_parameters_as_the_older_json_format(seed: int) -> None:
     query = "up" + "".join(Random(seed).choices(AWKWARD, k=12)).replace("\0", "")
     site = site_with(POOLS, {"windows": []}, {"enforce": False}, {"parameters": {"stuckAfter": "1.5h"}}, query=query)
     texts = inputs(plain.load(rendered(site)[FILE]))[-1]["value"], json.dumps(values_by_cluster(site))

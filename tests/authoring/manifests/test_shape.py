@@ -75,7 +75,7 @@ def test_workflow_template_has_no_unused_or_missing_templates(built: Template) -
     assert sorted(names(spec["templates"])) == sorted({spec["entrypoint"], spec["onExit"], *called})
 
 
-def test_every_step_gets_the_same_inputs(built: Template) -> None:
+def test_all_step_templates_declare_the_same_input_parameters_as_the_preflight_template(built: Template) -> None:
     """All steps need identical inputs, because `applied_values` reads the settings from the first template that has
     them.
     """
@@ -83,7 +83,9 @@ def test_every_step_gets_the_same_inputs(built: Template) -> None:
     assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)
 
 
-def test_in_watch_mode_each_step_calls_the_template_of_the_same_name_and_passes_no_arguments(watch_site: Site) -> None:
+def test_in_watch_mode_each_workflow_step_uses_an_argo_template_of_its_own_name_without_arguments(
+    watch_site: Site,
+) -> None:
     built = build(watch_site)
     assert sorted(names(built["spec"]["templates"])) == sorted([*STEPS, "not-terminated", "report", "rollout"])
     assert all(step["template"] == step["name"] and "arguments" not in step for step in steps(built))

@@ -34,7 +34,7 @@ def test_the_steps_that_evaluate_preconditions_get_the_sidecar(site: Site) -> No
     assert {each["image"] for each in found.values()} == {f"{IMAGE['name']}:v1.12.6@{IMAGE['digest']}"}
 
 
-def test_the_sidecar_is_restricted_and_mounts_no_secret(site: Site) -> None:
+def test_talosctl_sidecar_has_a_restricted_security_context_and_mounts_no_secret(site: Site) -> None:
     sidecar = sidecars(template.build(changed(site)))["workers"]
     assert sidecar["securityContext"] == {
         "allowPrivilegeEscalation": False,

@@ -153,7 +153,7 @@ def keys(path: str) -> list[str]:
     return [key.replace("\\", "") for key in re.split(r"(?<!\\)\.", path)]
 
 
-def test_sensor_and_backstop_create_identical_workflows(sensor: Sensor) -> None:
+def test_argo_events_sensor_and_periodic_resync_create_identical_workflows(sensor: Sensor) -> None:
     metadata = {
         "name": "homelab-control-plane",
         "namespace": "lab",
@@ -212,7 +212,9 @@ def test_event_source_watches_only_talos_control_planes(event_source: dict[str, 
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
-def test_export_has_no_legacy_machine_deployment_trigger(which: str, request: pytest.FixtureRequest) -> None:
+def test_exported_argo_events_trigger_does_not_watch_machine_deployments(
+    which: str, request: pytest.FixtureRequest
+) -> None:
     exported = request.getfixturevalue(which)
     trigger = {name: text for name, text in exported.items() if name.startswith("capi-rollout/")}
 

@@ -36,7 +36,7 @@ def two_pools(site: Site, first: str, second: str) -> Site:
     return site.with_hooks(before_machine=[Hook(**each) for each in named(*second)], pool="homelab-workers")
 
 
-def test_hook_order_is_merged_across_pools_and_contradictions_are_rejected(site: Site) -> None:
+def test_config_is_invalid_if_two_pools_list_the_same_hooks_in_contradictory_orders(site: Site) -> None:
     assert names(two_pools(site, "b", "ab")) == ["a", "b"]
     with pytest.raises(SiteError, match="a, b are listed in contradictory orders"):
         two_pools(site, "ab", "ba")
@@ -92,7 +92,9 @@ def test_invalid_hook_is_reported_with_line_and_key_path(hook: Any, error: str, 
         ),
     ],
 )
-def test_hooks_without_enforce_or_with_duplicate_names_are_rejected(given: Any, error: str, tmp_path: Path) -> None:
+def test_config_fails_to_load_if_hooks_are_set_outside_enforce_mode_or_share_a_name(
+    given: Any, error: str, tmp_path: Path
+) -> None:
     with pytest.raises(SiteError, match=error):
         Site.load(written(tmp_path, **given))
 
@@ -185,7 +187,7 @@ def test_pool_version_and_replicas_are_required_if_export_generates_the_clusters
         assert error in str(caught.value)
 
 
-def test_after_hook_that_needs_a_before_hooks_result_is_rejected_unless_every_pool_has_a_before_hook(
+def test_config_error_if_an_after_hook_needs_a_before_hooks_result_but_some_pool_has_no_before_hook(
     tmp_path: Path,
 ) -> None:
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}

@@ -61,7 +61,9 @@ def test_configured_parameters_become_workflow_template_defaults(written: Any) -
     assert values["controlPlaneTimeout"] == "45m"
 
 
-def test_cli_reads_run_parameters_from_config_but_does_not_pass_them_as_workflow_arguments(written: Any) -> None:
+def test_cli_uses_run_parameters_from_the_config_file_without_adding_them_to_the_workflows_arguments(
+    written: Any,
+) -> None:
     path = written(RUNS)
 
     planned, asked = target(path, None, {}), target(path, None, {"workersTimeout": "2h"})

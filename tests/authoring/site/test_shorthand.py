@@ -80,7 +80,7 @@ def test_pool_inherits_defaults_and_appends_its_own_patches(form: str, tmp_path:
     assert read(own) == [shared, yaml.safe_load(PATCH)], "Talos applies them in this order"
 
 
-def test_json6902_operation_list_is_accepted_as_patch(tmp_path: Path) -> None:
+def test_talos_patch_in_the_config_file_may_be_a_list_of_json6902_operations(tmp_path: Path) -> None:
     operation = {"op": "remove", "path": "/machine/time"}
     _, own = pools(written(tmp_path, f"- - {json.dumps(operation)}"))
 

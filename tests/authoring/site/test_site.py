@@ -156,7 +156,7 @@ GRANTS_TOO_MUCH = {
 
 
 @pytest.mark.parametrize("case", GRANTS_TOO_MUCH)
-def test_infrastructure_setting_rejects_an_api_group_or_kind_from_outside_infrastructure_providers(
+def test_config_fails_to_load_if_its_infrastructure_group_or_kind_is_not_of_an_infrastructure_provider(
     case: str, refused: Callable[[Callable[[Any], Any]], str]
 ) -> None:
     group, kind = GRANTS_TOO_MUCH[case]
@@ -169,7 +169,7 @@ def test_infrastructure_setting_rejects_an_api_group_or_kind_from_outside_infras
 
 
 @pytest.mark.parametrize("group", ["infrastructure.cluster.x-k8s.io", "infrastructure.example.com", "infrastructure.x"])
-def test_infrastructure_provider_api_group_is_accepted(group: str, repository: Path) -> None:
+def test_config_validation_accepts_api_groups_that_start_with_infrastructure(group: str, repository: Path) -> None:
     document = load(repository / "rollout.yaml").model_dump(by_alias=True)
     document["clusters"][0]["infrastructure"][0]["group"] = group
     assert [kind.group for kind in Site.model_validate(document).infrastructure_in("default")] == [group]
@@ -286,7 +286,9 @@ def test_every_schema_constraint_has_an_error_message() -> None:
         ("- image\n", ":1: the file: seen a list, expected a mapping"),
     ],
 )
-def test_invalid_yaml_or_wrong_document_structure_is_rejected(text: str, expected: str, tmp_path: Path) -> None:
+def test_loading_the_config_file_fails_unless_it_is_valid_yaml_with_exactly_one_mapping(
+    text: str, expected: str, tmp_path: Path
+) -> None:
     path = tmp_path / "rollout.yaml"
     path.write_text(text)
 

@@ -70,12 +70,14 @@ def test_empty_notify_mapping_and_x_prefixed_keys_do_not_change_the_loaded_confi
     assert list(Draft202012Validator(json.loads(schema())).iter_errors(yaml.safe_load(text))) == []
 
 
-def test_x_prefixed_key_in_node_selector_is_kept(tmp_path: Path) -> None:
+def test_node_selector_label_that_starts_with_x_dash_is_not_dropped_when_the_config_file_is_loaded(
+    tmp_path: Path,
+) -> None:
     site = load(saved(tmp_path, SITE + "podTemplate: {nodeSelector: {x-zone: a}}\n"))
     assert site.pod_template.node_selector == {"x-zone": "a"}
 
 
-def test_nonempty_notify_without_receiver_or_with_typo_is_rejected(tmp_path: Path) -> None:
+def test_loading_the_config_fails_if_the_notify_section_lacks_a_receiver_or_has_a_misspelt_key(tmp_path: Path) -> None:
     assert "notify.receiver: missing" in refusal(saved(tmp_path, SITE + "notify: {secret: a}\n"))
     assert "did you mean secret?" in refusal(saved(tmp_path, SITE + "notify: {receiver: ntfy, secrt: a}\n"))
 
@@ -107,7 +109,7 @@ def nested(levels: int) -> str:
     return "machine: {pods: " + "[" * (levels - 3) + "a" + "]" * (levels - 3) + "}\n"
 
 
-def test_patch_nested_64_levels_deep_is_accepted(tmp_path: Path) -> None:
+def test_config_file_with_a_talos_patch_nested_64_levels_deep_loads(tmp_path: Path) -> None:
     assert load(saved(tmp_path, patch=nested(64))).clusters[0].workers[0].strategic_patches == (nested(64),)
 
 

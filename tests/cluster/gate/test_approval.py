@@ -39,7 +39,9 @@ def resume(server: Server, run: Run) -> None:
     server.ask(f"workflows/{run.namespace}/{run.name}/resume", "PUT", {})
 
 
-def test_soak_and_approval_survive_killed_pods_and_the_workflow_deadline(new_lab: NewLab, server: Server) -> None:
+def test_run_with_a_soak_and_an_approval_completes_although_its_pods_are_killed_while_it_waits(
+    new_lab: NewLab, server: Server
+) -> None:
     settings = {"soak": f"{SOAK}s", "approval": {"afterFirstMachine": True}, "argo": {"deadline": f"{DEADLINE}s"}}
     lab = new_lab({CP: 1, WEB: 2}, settings=settings)
     lab.commit(1, WEB)

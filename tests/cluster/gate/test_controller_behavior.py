@@ -22,7 +22,7 @@ def revisions(lab: Lab) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("revision", [3, 1, 0], ids=["new-template", "revert-to-empty-set", "revert-to-permitted-set"])
-def test_no_machine_is_removed_while_the_gate_blocks_a_machine_deployments_switch_to_a_new_revision(
+def test_cluster_api_removes_no_machine_while_the_gate_rejects_a_machine_deployments_new_revision(
     new_lab: NewLab, revision: int
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2})

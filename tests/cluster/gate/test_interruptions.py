@@ -19,7 +19,9 @@ def kill(lab: Lab, run: Run, step: str) -> None:
 
 
 @pytest.mark.parametrize("pool", [pytest.param(CP, marks=pytest.mark.deep), WEB])
-def test_rollout_completes_when_the_step_is_killed_at_every_permit_transition(new_lab: NewLab, pool: str) -> None:
+def test_rollout_completes_if_the_steps_pod_is_killed_after_a_permit_is_granted_revoked_or_used(
+    new_lab: NewLab, pool: str
+) -> None:
     lab = new_lab({CP: 1} | {pool: 3})
     step, old = scope_of(pool), lab.machines(pool)
     lab.plan_births(pool, [{"node": "not-ready"}])

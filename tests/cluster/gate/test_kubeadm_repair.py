@@ -72,7 +72,7 @@ def test_remediation_and_manual_deletion_need_no_permit_while_the_gate_holds_a_r
     assert lab.seen.grants == []
 
 
-def test_control_plane_scale_down_is_held_until_a_run_permits_it(new_lab: NewLab) -> None:
+def test_gate_blocks_a_control_plane_scale_down_until_a_run_permits_it(new_lab: NewLab) -> None:
     lab = new_lab({CP: 5}, layout=KUBEADM)
     lab.change(CP, {"replicas": 3})
     lab.assert_held(5)

@@ -45,7 +45,9 @@ def test_a_commit_is_held_until_a_run_permits_each_machine(new_lab: NewLab) -> N
 
 @pytest.mark.deep
 @pytest.mark.parametrize("change", ["version", "configuration"])
-def test_triggered_rollout_replaces_all_machines_in_order_across_failure_domains(new_lab: NewLab, change: str) -> None:
+def test_control_plane_commit_triggers_one_run_that_replaces_the_machines_in_all_failure_domains(
+    new_lab: NewLab, change: str
+) -> None:
     """With one machine in each failure domain, the controller picks a domain at random on each removal attempt."""
     lab = new_lab(POOLS, layout=Layout("kubeadm", failure_domains=DOMAINS), triggered=True)
     commit = {"version": lambda pool: lab.commit(1, pool), "configuration": lambda pool: reconfigure(lab, pool)}[change]

@@ -60,7 +60,7 @@ def test_repeated_rollouts_with_slow_nodes_respect_the_budget_and_the_pool_order
 
 
 @pytest.mark.deep
-def test_without_the_admission_policy_binding_a_run_is_refused_and_machines_are_removed_without_permits(
+def test_run_is_refused_if_the_gates_admission_policy_binding_is_missing(
     new_lab: NewLab,
 ) -> None:
     lab = with_late_nodes(new_lab)

@@ -86,7 +86,7 @@ def test_control_plane_scale_down_is_held_until_a_run_permits_it(new_lab: NewLab
     assert lab.seen.most_outstanding == 1
 
 
-def test_missing_worker_under_a_cluster_wide_budget_is_reported_as_a_dependency_cycle(new_lab: NewLab) -> None:
+def test_run_fails_if_a_missing_worker_and_the_control_plane_upgrade_wait_for_each_other(new_lab: NewLab) -> None:
     """Cluster API creates no worker during a control-plane upgrade, and the missing worker uses up the budget."""
     lab = new_lab({CP: 3, WEB: 1})
     (worker,) = lab.machines(WEB)

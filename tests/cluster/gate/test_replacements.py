@@ -136,7 +136,9 @@ def test_after_a_git_revert_a_new_machine_that_was_never_ready_is_removed_despit
 
 
 @pytest.mark.deep
-def test_closing_the_last_replacement_record_with_kubectl_completes_the_run(new_lab: NewLab) -> None:
+def test_run_completes_after_an_operator_marks_the_last_machine_replacement_as_finished_with_kubectl(
+    new_lab: NewLab,
+) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=CHECKED)
     set_storage(lab, "ok")
     (worker,) = lab.machines(WEB)

@@ -8,7 +8,7 @@ from tests.cluster.gate.lab import CP, WEB, NewLab
 pytestmark = pytest.mark.cluster("capi")
 
 
-def test_argo_suspend_blocks_the_next_machines_removal_and_the_stop_command_then_ends_the_run(new_lab: NewLab) -> None:
+def test_no_further_machine_is_removed_after_argo_suspend_and_the_suspended_run_can_be_stopped(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     lab.plan_births(WEB, [{"node": "not-ready"}])
     lab.commit(1, WEB)

@@ -47,7 +47,7 @@ def replace_one_and_hold(lab: Lab, run: Run, count: int) -> None:
     lab.reported(run, f"rebuilding-{count}")
 
 
-def test_held_rollout_survives_an_upgrade_of_this_tool(
+def test_rollout_blocked_by_a_health_check_can_be_completed_after_this_tool_is_upgraded(
     new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     release = extracted(tmp_path_factory.mktemp("release"))

@@ -41,7 +41,7 @@ def test_config_example_in_each_ready_made_hooks_docstring_names_real_hooks_and_
 
 @DESTRUCTIVE
 @pytest.mark.parametrize("prepared", ["", "{", "null", "[]", "{}", "a log line", NUMBERS])
-def test_destructive_hook_refuses_to_run_without_a_valid_result_from_its_before_machine_hook(
+def test_destructive_hook_refuses_to_run_if_the_output_of_its_before_machine_hook_is_missing_or_invalid(
     workload: Workload, hook: Any, prepared: str
 ) -> None:
     workload.refuses(hook, "were recorded for workers-old.*then close the replacement", prepared=prepared)
@@ -49,8 +49,6 @@ def test_destructive_hook_refuses_to_run_without_a_valid_result_from_its_before_
 
 
 @DESTRUCTIVE
-def test_destructive_hook_does_nothing_after_an_in_place_update_even_without_a_before_hook_result(
-    workload: Workload, hook: Any
-) -> None:
+def test_destructive_hook_runs_no_command_if_the_machine_was_updated_in_place(workload: Workload, hook: Any) -> None:
     workload.run(hook, successor="workers-old", prepared="")
     assert workload.commands == []

@@ -112,7 +112,9 @@ def test_hook_refuses_to_replace_a_disk_until_longhorn_has_seen_the_replacement_
     workload.refuses(replace, "may have survived", prepared=prepared)
 
 
-def test_refuses_if_the_disk_returned_under_another_node_name(workload: Workload, prepared: str) -> None:
+def test_hook_refuses_to_clean_up_if_the_old_disk_reappears_on_a_node_with_another_name(
+    workload: Workload, prepared: str
+) -> None:
     vanish(workload)
     workload.objects[NODES].append(node("w9", disk="w1"))
     workload.refuses(replace, "a disk of w9 may have survived", prepared=prepared, successor_node="w9")

@@ -79,12 +79,14 @@ def test_retried_hook_reaches_the_same_result_after_any_kubectl_command_fails(
     assert results == [clean] * 8
 
 
-def test_refuses_to_purge_if_a_recorded_osd_is_up(workload: Workload, prepared: str) -> None:
+def test_rook_hook_refuses_to_purge_the_removed_machines_osds_if_one_of_them_is_still_up(
+    workload: Workload, prepared: str
+) -> None:
     workload.objects["osds"][1]["up"] = 1
     workload.refuses(purge, r"OSDs \[1\] are up", prepared=prepared)
 
 
-def test_purge_waits_for_the_grace_period_before_querying_ceph(
+def test_rook_hook_that_purges_osds_sleeps_for_its_grace_period_before_it_runs_any_command(
     workload: Workload, prepared: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def stop(seconds: float) -> None:
@@ -108,7 +110,7 @@ def test_scale_down_purges_osds_without_restarting_the_operator(workload: Worklo
     assert [command.split()[0] for command, _ in workload.changes()] == ["exec", "exec", "delete", "delete"]
 
 
-def test_in_place_update_purges_nothing(workload: Workload, prepared: str) -> None:
+def test_rook_hook_purges_no_osds_after_an_in_place_update(workload: Workload, prepared: str) -> None:
     workload.run(purge, prepared=prepared, successor="workers-old")
     assert workload.commands == []
 

@@ -40,7 +40,9 @@ def test_missing_object_raises_not_found_and_missing_kind_raises_not_served(clie
         client.get(CLUSTER, "default", "homelab")
 
 
-def test_404_on_list_raises_not_served(client: Client, server: Faulty) -> None:
+def test_404_on_a_list_request_raises_the_error_for_a_kind_that_the_server_does_not_serve(
+    client: Client, server: Faulty
+) -> None:
     server.script = [reply(404, b"404 page not found\n")]
     with pytest.raises(NotServed, match=r"list machines.cluster.x-k8s.io"):
         names(client)

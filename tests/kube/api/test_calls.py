@@ -114,7 +114,9 @@ def test_401_on_write_reloads_credentials_for_next_call(
 # retries
 
 
-def test_a_read_is_tried_three_times(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
+def test_read_that_keeps_getting_http_500_raises_unreachable_after_three_attempts(
+    calls: Calls, server: Faulty, fake_time: FakeTime
+) -> None:
     server.script = [failure(500, "later")]
     with pytest.raises(Unreachable, match=r"^get it: HTTP 500: later$"):
         get(calls)
@@ -128,7 +130,9 @@ def test_retry_after_reloading_credentials_does_not_count_toward_the_attempt_lim
     assert get(calls) == b'{"done": true}'
 
 
-def test_expected_error_status_is_returned_instead_of_raised(calls: Calls, server: Faulty) -> None:
+def test_http_error_status_is_returned_instead_of_raised_if_the_caller_lists_it_as_expected(
+    calls: Calls, server: Faulty
+) -> None:
     server.script = [failure(404, "none")]
     assert calls.read("/version", "get it", passes=frozenset({404})).status == 404
     with pytest.raises(NotFound, match=r"^get it: HTTP 404: none$"):
@@ -173,7 +177,7 @@ def test_related_calls_share_one_deadline(calls: Calls, server: Faulty, fake_tim
 
 
 @pytest.mark.parametrize(("wish", "slept"), [(0, [0]), (7, [7]), (29, [29]), (30, []), (31, [])])
-def test_retry_after_is_honoured_only_if_it_ends_before_deadline(
+def test_client_waits_for_retry_after_only_if_the_wait_fits_in_the_calls_time_limit(
     calls: Calls, server: Faulty, fake_time: FakeTime, wish: int, slept: list[float]
 ) -> None:
     server.script = [failure(429, "busy", Retry_After=str(wish)), DONE]

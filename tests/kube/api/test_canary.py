@@ -51,7 +51,7 @@ def test_leak_detector_finds_a_planted_secret_in_every_encoding(secret: str) -> 
     assert [form for form in every_form(secret) if not leaks(f"<{form}>")] == []
 
 
-def test_harmless_text_is_not_reported_as_leak() -> None:
+def test_secret_leak_detector_reports_nothing_for_text_without_a_secret() -> None:
     assert leaks("list machines.cluster.x-k8s.io in default: HTTP 403: machines is forbidden") == []
     assert leaks("machines", "Y2FuYXJ5LWtleS1vZi10aGVzZS10ZXN0cw\nmachines\n") == []
 

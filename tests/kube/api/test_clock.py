@@ -52,7 +52,7 @@ def test_first_date_header_sets_clock_forwards_or_backwards(ours: timedelta) -> 
     assert clocks.pass_by(60) - NOON >= timedelta(seconds=60)
 
 
-def test_date_headers_after_the_first_change_the_server_offset_but_not_the_current_time() -> None:
+def test_later_date_headers_update_the_clock_skew_estimate_but_do_not_make_the_clients_time_jump() -> None:
     clocks = Clocks(NOON)
     for offset in (0, 25, -3, 3600, 0, -86_400):
         before = clocks.server.now()
@@ -119,7 +119,7 @@ def test_client_takes_time_from_date_header_of_responses(client: Client, server:
     assert client.now() >= NOON + timedelta(seconds=88)
 
 
-def test_response_whose_date_header_is_earlier_than_the_previous_one_is_accepted(
+def test_list_request_succeeds_even_if_the_servers_date_header_goes_back_in_time(
     client: Client, server: Faulty
 ) -> None:
     """Clock skew affects only the ages of objects, which are validated elsewhere, and not whether a machine is down."""

@@ -82,7 +82,7 @@ def test_a_credential_plugin_that_fails_is_an_error(tmp_path: Path) -> None:
         connect(str(file), None, {}, NOWHERE)
 
 
-def test_a_token_of_a_plugin_is_replaced_when_it_has_expired(tmp_path: Path) -> None:
+def test_expired_token_from_a_kubeconfig_exec_plugin_is_renewed(tmp_path: Path) -> None:
     """The token is renewed at its `expirationTimestamp`, before the API server rejects it."""
     status = '{"token":"$(date +%N)","expirationTimestamp":"2020-01-01T00:00:00Z"}'
     credential = f'{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{status}}}'

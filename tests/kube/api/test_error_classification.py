@@ -50,7 +50,7 @@ def test_401_raises_unauthenticated_instead_of_forbidden() -> None:
 
 
 @pytest.mark.parametrize(("body", "words"), [([1], "[1]"), (b"<p>", "<p>"), ({"code": 5}, "{'code': 5}")])
-def test_error_body_without_message_is_quoted(body: Any, words: str) -> None:
+def test_exception_shows_the_whole_response_body_if_the_body_has_no_message_field(body: Any, words: str) -> None:
     assert str(answers.failure(answer(502, body), "get a")) == f"get a: HTTP 502: {words}"
 
 
@@ -105,7 +105,7 @@ def test_name_of_the_missing_object_is_none_if_the_404_response_has_no_name(deta
     assert [answers.missing_name(answer(404, body)) for body in (b"404 page not found", [])] == [None, None]
 
 
-def test_returned_object_is_rejected_if_it_has_no_name_or_is_in_another_namespace() -> None:
+def test_api_response_raises_an_error_if_its_object_has_no_name_or_is_in_the_wrong_namespace() -> None:
     assert answers.metadata(MACHINE, "get a", "default") == answers.metadata(MACHINE, "get a", "")
     with pytest.raises(Unreachable, match=r"^get a: got a of namespace default, asked for other$"):
         answers.metadata(MACHINE, "get a", "other")
@@ -114,7 +114,7 @@ def test_returned_object_is_rejected_if_it_has_no_name_or_is_in_another_namespac
             answers.metadata(nameless, "get a", "")
 
 
-def test_resource_lookup_skips_subresources() -> None:
+def test_api_discovery_maps_a_kind_to_its_resource_name_and_ignores_subresources() -> None:
     rows = [{"kind": "Box", "name": "boxen/status"}, {"kind": "Fox", "name": "foxes"}, {"kind": "Box", "name": "boxen"}]
     listed = answer(200, {"apiVersion": "v1", "kind": "APIResourceList", "resources": rows})
     assert [answers.resource(listed, "discover", kind) for kind in ("Box", "Fox", "Ox")] == ["boxen", "foxes", ""]

@@ -24,7 +24,9 @@ def said(path: Path | str, context: str | None = None) -> str:
     return str(caught.value).removeprefix(f"{path}: ")
 
 
-def test_current_context_of_each_later_kubeconfig_file_is_reported_as_overridden(tmp_path: Path) -> None:
+def test_with_several_kubeconfig_files_the_first_current_context_wins_and_the_others_are_reported(
+    tmp_path: Path,
+) -> None:
     """Other tools may use the current-context of a later kubeconfig file.
 
     An explicitly named context leaves no such ambiguity.
@@ -34,7 +36,7 @@ def test_current_context_of_each_later_kubeconfig_file_is_reported_as_overridden
     assert connect(None, "mgmt", environ(*files), NOWHERE).overruled == ()
 
 
-def test_context_without_namespace_or_user_is_accepted(tmp_path: Path) -> None:
+def test_kubeconfig_context_without_a_namespace_or_user_loads_as_an_anonymous_connection(tmp_path: Path) -> None:
     (tmp_path / "config").write_text(ANONYMOUS)
     found = connect(str(tmp_path / "config"), "a", {}, NOWHERE)
     assert (found.context, found.namespace, found.authorization()) == ("a", "", None)
@@ -94,7 +96,7 @@ def test_a_kubeconfig_is_read_and_never_written(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["BearerToken", "authorization"])
-def test_token_is_read_from_either_api_key_name_of_official_client(name: str) -> None:
+def test_token_is_found_whether_the_kubernetes_client_stores_it_as_bearer_token_or_as_authorization(name: str) -> None:
     loaded = Configuration(api_key={name: "Bearer one"})
     assert _endpoint(loaded, "context a").authorization() == "Bearer one"
     loaded.api_key[name] = "Bearer one\ntwo"

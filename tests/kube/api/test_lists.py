@@ -98,7 +98,9 @@ def test_expired_continue_token_restarts_list(client: Client, server: Faulty) ->
     assert names(client) == ["c", "d"]
 
 
-def test_list_with_older_resource_version_is_rejected(client: Client, server: Faulty) -> None:
+def test_client_raises_if_a_list_response_has_an_older_resource_version_than_the_previous_one(
+    client: Client, server: Faulty
+) -> None:
     server.script = [
         reply(200, page("a", version="100")),
         reply(200, page(version="99")),
@@ -173,7 +175,9 @@ def test_client_detects_that_an_objects_resource_version_is_lower_than_in_an_ear
     assert ("default/a: resourceVersion 19, but 20" in client.went_back()) is bool(client.went_back()) is back
 
 
-def test_resource_versions_are_tracked_per_collection(client: Client, server: Faulty) -> None:
+def test_lower_resource_version_in_a_list_of_another_kind_is_not_mistaken_for_a_stale_list(
+    client: Client, server: Faulty
+) -> None:
     clusters = page(version="5") | {"kind": "ClusterList"}
     server.script = [reply(200, page("a", version="100")), reply(200, clusters)]
     names(client)

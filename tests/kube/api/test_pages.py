@@ -87,13 +87,15 @@ def versions(fake_time: FakeTime) -> Versions:
     return Versions(fake_time.monotonic)
 
 
-def test_resource_version_tracker_starts_empty_and_accepts_resource_version_zero(versions: Versions) -> None:
+def test_newest_seen_resource_version_is_none_at_first_and_zero_after_a_list_with_version_zero(
+    versions: Versions,
+) -> None:
     assert (versions.went_back, versions.newest("machines")) == ("", None)
     versions.accept("machines", 0, "list")
     assert (versions.went_back, versions.newest("machines")) == ("", 0)
 
 
-def test_list_older_than_one_already_seen_is_rejected_and_the_first_rejection_is_remembered(
+def test_list_response_with_an_older_resource_version_than_one_seen_before_raises_unreachable(
     versions: Versions,
 ) -> None:
     versions.accept("machines", 20, "list")
@@ -104,7 +106,9 @@ def test_list_older_than_one_already_seen_is_rejected_and_the_first_rejection_is
     assert versions.went_back == "list: stale list: resourceVersion 19, but 20 was seen before"
 
 
-def test_persistently_stale_lists_are_reported_as_etcd_restore(versions: Versions, fake_time: FakeTime) -> None:
+def test_list_that_stays_stale_for_five_minutes_raises_an_error_that_suspects_an_etcd_restore(
+    versions: Versions, fake_time: FakeTime
+) -> None:
     """The timer starts at a collection's first stale list, and resets when that collection catches up."""
 
     def older() -> None:
@@ -122,7 +126,9 @@ def test_persistently_stale_lists_are_reported_as_etcd_restore(versions: Version
         older()
 
 
-def test_resource_version_going_backwards_is_detected_per_object_and_not_across_objects(versions: Versions) -> None:
+def test_resource_version_counts_as_going_backwards_only_if_it_decreases_for_the_same_object(
+    versions: Versions,
+) -> None:
     versions.saw("u-1", "20", "get a")
     versions.saw("u-1", "20", "get a")
     versions.saw("u-2", "5", "get b")
@@ -133,7 +139,7 @@ def test_resource_version_going_backwards_is_detected_per_object_and_not_across_
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
-def test_resource_version_going_backwards_is_not_reported_if_the_uid_or_the_version_is_malformed(
+def test_check_for_decreasing_resource_versions_ignores_objects_with_a_malformed_uid_or_version(
     versions: Versions, uid: object, version: str | None
 ) -> None:
     for number in (2, 1):

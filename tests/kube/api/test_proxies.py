@@ -75,7 +75,7 @@ def test_kubeconfig_proxy_url_takes_precedence_over_proxy_environment_variables(
     assert connect(str(file), None, environ, NOWHERE).endpoint.proxy == expected
 
 
-def test_a_pod_reaches_its_api_server_directly(tmp_path: Path) -> None:
+def test_in_cluster_connection_to_the_api_server_ignores_the_https_proxy_variable(tmp_path: Path) -> None:
     assert connect(None, None, POD | {"HTTPS_PROXY": PROXY}, service_account(tmp_path / "sa")).endpoint.proxy is None
 
 

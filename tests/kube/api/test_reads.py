@@ -199,7 +199,9 @@ def test_endless_body_is_cut_off_at_size_limit(client: Client, server: Faulty) -
 
 
 @pytest.mark.thorough
-def test_silent_watch_times_out(client: Client, server: Faulty) -> None:
+def test_watch_times_out_if_the_server_stops_sending_without_closing_the_connection(
+    client: Client, server: Faulty
+) -> None:
     """If the API server's node loses power, no packet signals it. The transport's deadline ends the watch."""
 
     def begin_and_hold(connection: socket.socket) -> None:

@@ -44,12 +44,12 @@ def test_valid_json_is_parsed(data: bytes, value: Any) -> None:
         (nested(DEPTH + 1), "^nested too deeply, expected at most 64 levels$"),
     ],
 )
-def test_ambiguous_or_invalid_json_is_rejected(data: bytes, why: str) -> None:
+def test_strict_parser_raises_value_error_for_ambiguous_or_invalid_json(data: bytes, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         parse(data)
 
 
-def test_json_nested_64_levels_deep_is_accepted() -> None:
+def test_json_parser_accepts_nesting_up_to_its_limit_of_64_levels() -> None:
     assert parse(nested(DEPTH))
 
 

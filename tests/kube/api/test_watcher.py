@@ -99,7 +99,7 @@ def test_watch_resumes_from_same_resource_version_after_http_500() -> None:
     assert life.begun == [1, 1]
 
 
-def test_watcher_reports_a_change_on_reconnecting_only_if_the_previous_watch_failed() -> None:
+def test_reconnected_watcher_marks_its_kind_as_changed_only_if_the_previous_watch_failed() -> None:
     assert Life(BROKEN, BROKEN, OK, OK).changed == [MACHINE]
     assert Life(OK, OK).changed == []
 
@@ -154,7 +154,7 @@ def test_burst_of_events_is_coalesced_into_one_wakeup() -> None:
     assert slept == [COALESCE, 0.1], "the rest of a burst is not waited for beyond the time of the look"
 
 
-def test_long_lines_are_truncated_regardless_of_chunk_size() -> None:
+def test_long_lines_of_a_watch_stream_are_truncated_however_the_stream_is_split_into_chunks() -> None:
     data = event("MODIFIED", padding="x" * 10 * HEAD) + event("BOOKMARK", "7")
     for size in (1, 7, 4096, len(data)):
         pieces = [data[at : at + size] for at in range(0, len(data), size)]
@@ -168,5 +168,5 @@ def test_final_line_without_newline_is_yielded() -> None:
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b'{"type":"BOOKMARK"', b'{"type":"BOOKMARK","object":{}}', b"\xff"])
-def test_malformed_watch_line_is_not_parsed_as_a_bookmark_event(line: bytes) -> None:
+def test_malformed_watch_event_gives_no_resource_version_to_resume_from(line: bytes) -> None:
     assert bookmark(line) == 0

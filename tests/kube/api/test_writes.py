@@ -161,7 +161,7 @@ def test_a_write_follows_no_redirect(client: Client, server: Faulty, write: Writ
 
 
 @every_write
-def test_401_renews_the_credential_for_the_next_call(
+def test_write_that_gets_http_401_is_not_retried_but_the_credential_is_renewed_for_the_next_call(
     client: Client, server: Faulty, write: Write, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     renewed: list[int] = []

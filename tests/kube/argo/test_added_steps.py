@@ -22,12 +22,12 @@ def result(*steps, entrypoint="Failed"):
 
 @pytest.mark.parametrize("before", [[GO], [GO, CONTROL_PLANE]], ids=["after-preflight", "after-control-plane"])
 @pytest.mark.parametrize(("kind", "phase"), [("Pod", "Failed"), ("Retry", "Error"), ("HTTP", "Failed")])
-def test_failed_user_step_fails_run_with_step_name(before, kind, phase):
+def test_run_fails_and_names_the_step_if_a_step_that_the_user_added_fails(before, kind, phase):
     message = f"step storage ended as {phase}: exit code 7; next: argo logs -n argo run"
     assert result(*before, added("storage", phase, kind)) == Result(Exit.BUG, message)
 
 
-def test_result_names_latest_failed_user_step():
+def test_run_result_names_the_last_of_the_user_added_steps_that_failed():
     steps = added("storage", "Failed", started=9), added("optional", "Failed", started=5)
     assert result(GO, CONTROL_PLANE, *steps).sentence.startswith("step storage ")
 
@@ -36,7 +36,7 @@ def test_a_failure_with_continue_on_does_not_fail_the_run():
     assert result(GO, CONTROL_PLANE, added("storage", "Failed"), entrypoint="Succeeded") == Result(Exit.DONE, "done")
 
 
-def test_a_failed_attempt_before_a_successful_one_does_not_fail_the_run():
+def test_user_added_step_that_fails_once_and_succeeds_on_retry_does_not_fail_the_run():
     retry = added("storage", "Succeeded", "Retry", children=["1"])
     assert result(added("storage(0)", "Failed"), retry, GO, CONTROL_PLANE, entrypoint="Running").exit is Exit.DONE
 

@@ -77,7 +77,7 @@ def test_invalid_events_output_parameter_is_read_as_an_empty_list(text: str) -> 
 
 
 @pytest.mark.parametrize("limit", [FINAL, RETRIED])
-def test_flood_of_one_event_type_keeps_other_types_and_counts_dropped_events(limit: int) -> None:
+def test_when_one_event_type_overflows_the_output_only_events_of_that_type_are_dropped_and_counted(limit: int) -> None:
     flood = [Waiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
     found = read(written([*flood[:250], *EVENTS[3:5], *flood[250:], EVENTS[-1]], limit))
     kept = [event.at for event in found if isinstance(event, Waiting)]
@@ -95,7 +95,7 @@ def test_events_output_stays_within_its_size_limit(limit: int) -> None:
     assert len(written(events * 200, limit).encode()) <= limit
 
 
-def test_truncated_result_of_a_step_keeps_either_all_suggested_commands_or_none() -> None:
+def test_step_output_that_is_cut_to_its_size_limit_keeps_either_all_suggested_commands_or_none() -> None:
     for count, kept in ((200, 200), (400, 0)):
         (end,) = read(written([Ended(NOON, 3, "x" * 50_000, ("k" * 100,) * count)]))
         assert isinstance(end, Ended)
@@ -124,7 +124,7 @@ def test_exit_hook_reads_suggested_commands_from_end_event_of_failed_step(tmp_pa
     assert judge(workflow, parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1")) == FAILED
 
 
-def test_step_exit_code_is_taken_from_argos_message_if_the_steps_own_end_event_disagrees() -> None:
+def test_exit_code_that_argo_reports_for_a_step_overrides_the_one_that_the_step_itself_recorded() -> None:
     pod = node("workers", "Failed", events=written([Ended(NOON, 0, "done")]))
     assert of_message("main: Error (exit code 75): interrupted", pod) == Result(Exit.INTERRUPTED, "interrupted")
 

@@ -60,7 +60,7 @@ def end(*steps: list[dict[str, Any]]) -> Result | None:
     return judge(workflow(*steps), ME)
 
 
-def test_run_succeeds_with_joined_summaries_when_all_steps_succeed() -> None:
+def test_run_succeeds_if_all_steps_succeed_and_its_status_message_combines_their_summaries() -> None:
     ending = end(GO, step("control-plane", "Succeeded", OK, summary="cp done"),
                  step("workers", "Succeeded", OK, summary="workers done"))  # fmt: skip
     assert ending == Result(Exit.DONE, "cp done · workers done")
@@ -90,7 +90,7 @@ def test_run_succeeds_when_preflight_finds_cluster_already_up_to_date() -> None:
         ("pod deleted", "pod deleted"),
     ],
 )
-def test_step_failure_without_exit_code_is_reported_as_bug(message: str, said: str) -> None:
+def test_run_gets_the_internal_error_exit_code_if_a_step_failed_without_an_exit_code(message: str, said: str) -> None:
     """If the last attempt has no message, the message of the step's Retry node is used."""
     ending = end(GO, step("control-plane", "Failed", ("Failed", message)), skipped("workers"))
     assert ending == Result(Exit.BUG, f"control-plane ended as Failed: {said}")
@@ -110,16 +110,16 @@ def test_no_result_while_a_step_is_running() -> None:
     assert end(GO, step("control-plane", "Running", ("Running", ""))) is None
 
 
-def test_no_result_for_workflow_without_steps() -> None:
+def test_run_result_is_none_if_the_workflow_has_no_steps() -> None:
     assert end() is None
 
 
-def test_exit_handler_finds_no_result_if_a_rollout_is_needed_but_all_rollout_steps_were_skipped() -> None:
+def test_run_result_is_unknown_if_preflight_asked_for_a_rollout_but_both_rollout_steps_were_skipped() -> None:
     assert end(GO, skipped("control-plane"), skipped("workers")) is None
 
 
 @pytest.mark.parametrize("decision", ["", "unknown", "refused", "unhealthy"])
-def test_no_result_when_succeeded_preflight_has_invalid_decision(decision: str) -> None:
+def test_run_result_is_none_if_preflight_succeeded_but_its_decision_output_is_invalid(decision: str) -> None:
     """Check that an invalid preflight decision gives no run result.
 
     `unknown` is the default value if the output file was never written.
@@ -156,7 +156,7 @@ def test_workflow_whose_node_status_is_offloaded_to_argo_database_raises_malform
         attempts(away, ["workers"])
 
 
-def test_workflow_with_same_name_but_different_uid_is_reported_as_bug() -> None:
+def test_exit_handler_reports_an_internal_error_if_the_workflow_has_the_runs_name_but_another_uid() -> None:
     ending = judge(workflow(GO, uid="uid-2"), ME)
     assert ending is not None
     assert ending.exit is Exit.BUG

@@ -36,7 +36,7 @@ def result(workflow: dict[str, Any], **spec: str) -> Any:
     return judge(workflow | {"metadata": {"uid": "u"}, "spec": spec}, PARAMETERS)
 
 
-def test_run_is_not_reported_as_queued_once_its_preflight_step_runs_after_the_queue() -> None:
+def test_run_is_no_longer_reported_as_queued_once_it_has_the_semaphore_and_runs_a_step() -> None:
     assert waiting_since(queued()).minute == 1
     working = queued(node("preflight", "Running"))
     assert [each.until - each.since for each in stays(working)] == [timedelta(minutes=20)]
@@ -51,11 +51,13 @@ def test_run_is_not_reported_as_queued_once_its_preflight_step_runs_after_the_qu
         (node("preflight", "Succeeded", decision="converged"), Exit.DONE),
     ],
 )
-def test_run_that_was_queued_takes_its_result_from_its_second_preflight(second: dict[str, Any], expected: Exit) -> None:
+def test_preflight_that_is_repeated_after_waiting_in_the_queue_determines_the_runs_exit_code(
+    second: dict[str, Any], expected: Exit
+) -> None:
     assert result(queued(second, phase="Succeeded")).exit is expected
 
 
-def test_run_that_never_left_queue_does_not_succeed() -> None:
+def test_run_that_never_acquired_the_fleet_semaphore_is_not_reported_as_successful() -> None:
     assert result(queued()) is None
     assert result(queued(phase="Failed"), shutdown="Stop").exit is Exit.INTERRUPTED
     assert result(queued(phase="Error")).exit is Exit.CONTRACT

@@ -127,7 +127,7 @@ def ended(*answers: dict[str, Any] | KubeError) -> tuple[Exit, str, int]:
     return result.exit, result.sentence, int(time.waited.total_seconds())
 
 
-def test_result_of_run_waits_up_to_30_seconds_for_steps_to_finish() -> None:
+def test_exit_handler_waits_up_to_30_seconds_for_the_workflow_to_show_its_steps_as_finished() -> None:
     over = workflow(GO, step("workers", "Succeeded", OK, summary="done"))
     assert ended(Unreachable("later"), live(RUNNING), over) == (Exit.DONE, "done", 4)
     for answer, seconds, facts in (

@@ -81,7 +81,7 @@ def test_machine_in_set_of_unknown_deployment_is_orphaned() -> None:
     assert only(rows(machine(), sets=(foreign,))).foreign
 
 
-def test_machine_with_different_cluster_name_is_orphaned() -> None:
+def test_machine_whose_spec_names_another_cluster_belongs_to_no_pool() -> None:
     assert "other" in only(rows(cp_machine(clusterName="other"))).foreign
 
 
@@ -111,7 +111,7 @@ def test_machine_counts_as_up_to_date_if_the_cloned_from_groupkind_annotation_is
     assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
 
 
-def test_rollout_state_is_unknown_if_the_control_plane_has_an_empty_patch_list_that_its_machines_omit() -> None:
+def test_empty_patch_list_in_the_control_plane_but_not_in_its_machines_makes_the_rollout_state_unknown() -> None:
     """Check that an empty patch list is flagged: the Talos provider would replace machines forever, although this
     project's comparison finds none outdated.
     """
@@ -127,7 +127,7 @@ def test_rollout_state_is_unknown_if_the_control_plane_has_an_empty_patch_list_t
     assert "controlPlaneConfig.strategicPatches" in unknown
 
 
-def test_unreadable_infrastructure_machines_make_only_the_control_planes_up_to_date_status_unknown() -> None:
+def test_unreadable_infrastructure_machines_leave_it_unknown_whether_the_control_plane_is_up_to_date() -> None:
     found = assemble(replace(rows(cp_machine(), machine()), unknown=("devmachines cannot be read",)), NOW)
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 
@@ -184,7 +184,7 @@ def test_pool_exposes_min_ready_seconds_and_readiness_gates() -> None:
     assert assemble(rows(), NOW).pools[0].gated is False
 
 
-def test_pool_lists_its_paused_machine_set() -> None:
+def test_snapshot_records_which_machine_set_of_a_machine_deployment_is_paused() -> None:
     paused = machine_set()
     paused["metadata"]["annotations"] = {"cluster.x-k8s.io/paused": ""}
     assert assemble(rows(machine(), sets=(paused,)), NOW).pools[1].paused == ("MachineSet set-1",)
@@ -237,7 +237,7 @@ def test_machine_without_node_or_conditions_has_unknown_readiness_but_is_not_fla
 
 
 @BOTH
-def test_snapshot_machine_has_update_annotation_addresses_and_unmet_conditions(version: str) -> None:
+def test_snapshot_records_a_machines_in_place_update_its_addresses_and_its_unmet_conditions(version: str) -> None:
     wire = machine(version, annotations={"in-place-updates.internal.cluster.x-k8s.io/update-in-progress": ""})
     wire["status"]["addresses"] = [
         {"type": "Hostname", "address": "w-1"},

@@ -81,7 +81,7 @@ def test_not_ready_cause_comes_from_ready_condition_message(version: str, summar
     assert reason(wire, version) == f"NotReady: {cause}"
 
 
-def test_reason_why_a_machine_is_not_ready_is_read_from_v1beta1_conditions_if_newer_ones_are_absent() -> None:
+def test_not_ready_reason_of_a_machine_comes_from_its_v1beta1_conditions_if_it_has_no_newer_ones() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = listed(NodeHealthy=("False", "NodeConditionsFailed", CNI))
     assert CNI in reason(wire, "v1beta1")
@@ -162,7 +162,7 @@ def test_failed_machine_set_preflight_check_is_reported_as_blocker(version: str)
     assert workers(version, wire, deployment(version), count=3) == "", "an outdated message keeps no pool unfinished"
 
 
-def test_failed_preflight_check_is_read_from_legacy_conditions() -> None:
+def test_failed_preflight_check_in_a_machine_sets_v1beta1_conditions_is_reported_for_its_pool() -> None:
     wire = machine_set("v1beta1")
     wire["status"] = {"replicas": 2, "conditions": listed(MachinesCreated=("False", "PreflightCheckFailed", UNSTABLE))}
     assert UNSTABLE in workers("v1beta1", wire, deployment("v1beta1"))
@@ -186,7 +186,9 @@ def test_machine_deployment_is_reported_as_blocked_if_its_template_does_not_exis
 @pytest.mark.parametrize(
     ("reason", "cause"), [("InternalError", "InternalError: see log"), ("WaitingForReplicasSet", "")]
 )
-def test_machine_deployment_internal_error_is_reported_as_blocker(reason: str, cause: str) -> None:
+def test_internal_error_condition_of_a_machine_deployment_is_reported_as_the_reason_it_is_blocked(
+    reason: str, cause: str
+) -> None:
     wire = reporting(deployment(), "v1beta2", ScalingUp=("Unknown", reason, "see log"))
     assert workers("v1beta2", machine_set(), wire).partition("blocked: ")[2] == cause
 

@@ -71,7 +71,7 @@ def test_unreadable_infrastructure_machine_kind_does_not_prevent_reading_the_oth
     assert says(reason, f"Secret.{INFRASTRUCTURE} of b", "not read")
 
 
-def test_permissions_are_checked_once_and_missing_ones_are_named() -> None:
+def test_rbac_for_infrastructure_machines_is_checked_only_once_and_the_missing_verbs_are_reported() -> None:
     cluster = Plain()
     mine = eye(cluster)
     mine.origins([metal()])
@@ -88,7 +88,7 @@ def test_permissions_are_checked_once_and_missing_ones_are_named() -> None:
     assert mine.origins([metal()]) == ({}, ())
 
 
-def test_permissions_are_rechecked_after_forbidden_list() -> None:
+def test_rbac_permissions_are_checked_again_after_listing_infrastructure_machines_was_forbidden() -> None:
     cluster = Plain()
     mine = eye(cluster)
     cluster.fails = {LIST: Forbidden("no")}
@@ -110,7 +110,7 @@ def test_api_discovery_is_repeated_if_the_discovered_version_is_no_longer_served
     assert cluster.forgotten() == [DISCOVER, *MAY, LIST, DISCOVER, LIST]
 
 
-def test_api_outage_raises_instead_of_marking_kind_unreadable() -> None:
+def test_api_outage_while_listing_infrastructure_machines_raises_an_unreachable_error() -> None:
     cluster = Plain()
     cluster.fails = {LIST: Unreachable("later")}
     with pytest.raises(Unreachable):

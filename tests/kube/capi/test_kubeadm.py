@@ -81,7 +81,7 @@ def test_conditions_from_an_earlier_generation_neither_finish_the_rollout_nor_al
 
 
 @pytest.mark.parametrize(("name", "change"), [("cp-2", {"UpToDate": None}), ("homelab-cp", {"RollingOut": "True"})])
-def test_not_converged_while_up_to_date_is_missing_or_rolling_out_is_true(
+def test_preflight_finds_a_rollout_if_the_up_to_date_condition_is_missing_or_rolling_out_is_true(
     lab: Kubeadm, name: str, change: dict[str, str]
 ) -> None:
     lab.report(name, **change)
@@ -90,7 +90,9 @@ def test_not_converged_while_up_to_date_is_missing_or_rolling_out_is_true(
 
 @pytest.mark.parametrize("condition", ["EtcdClusterHealthy", "ControlPlaneComponentsHealthy"])
 @pytest.mark.parametrize("status", ["False", "Unknown", None])
-def test_no_permit_unless_etcd_and_the_components_are_healthy(lab: Kubeadm, condition: str, status: str) -> None:
+def test_no_permit_is_granted_unless_etcd_and_the_control_plane_components_are_reported_healthy(
+    lab: Kubeadm, condition: str, status: str
+) -> None:
     lab.outdate()
     lab.report("homelab-cp", **{condition: status})
     assert permitted(lab.poll()) == []

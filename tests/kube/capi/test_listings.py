@@ -71,7 +71,9 @@ def test_only_uncached_list_counts_against_rate_limit() -> None:
     ("needed", "asked"),
     [(set(), []), ({"w-1"}, []), ({"w-1", "w-2"}, []), ({"w-1", "w-3"}, [LISTED]), ({"w-1", "w-2", "w-3"}, [LISTED])],
 )
-def test_cached_list_is_refreshed_when_referenced_object_is_missing(needed: set[str], asked: list[str]) -> None:
+def test_objects_are_listed_again_if_a_needed_object_is_missing_from_the_cache(
+    needed: set[str], asked: list[str]
+) -> None:
     cluster = Plain(machine(name="w-1"), machine(name="w-2"))
     mine = listings(cluster)
     mine.all(MACHINE, name)

@@ -65,30 +65,30 @@ def test_status_of_machine_without_node_is_not_considered_stale(version: str) ->
 
 
 @BOTH
-def test_machine_status_is_not_stale_when_its_node_health_is_reported_as_unknown(version: str) -> None:
+def test_node_health_reported_as_unknown_is_treated_as_current_information_and_not_as_stale(version: str) -> None:
     lost = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "NodeHealthUnknown")}
     assert not sight(machine(version, seen=lost), version).stale
 
 
 @BOTH
-def test_status_older_than_spec_is_stale(version: str) -> None:
+def test_machine_status_counts_as_stale_if_it_describes_an_older_generation_of_the_spec(version: str) -> None:
     assert sight(machine(version, generation=2), version).stale
 
 
-def test_worst_of_duplicate_conditions_wins() -> None:
+def test_machine_with_both_a_true_and_a_false_ready_condition_is_not_ready() -> None:
     wire = machine()
     wire["status"]["conditions"] += conditions(Ready=("False", "NotReady"))
     assert sight(wire, "v1beta2").ready.status is Ready.FALSE
 
 
 @BOTH
-def test_machine_can_be_parsed_as_ready_while_its_available_condition_is_false(version: str) -> None:
+def test_machine_is_ready_but_not_available_while_it_waits_for_min_ready_seconds(version: str) -> None:
     seen = {**HEALTHY, "Available": ("False", "WaitingForMinReadySeconds")}
     found = sight(machine(version, seen=seen), version)
     assert (found.ready.status, found.available) == (Ready.TRUE, Ready.FALSE)
 
 
-def test_readiness_is_read_from_the_node_healthy_condition_before_cluster_api_1_9() -> None:
+def test_false_node_healthy_condition_makes_a_machine_not_ready_on_cluster_api_older_than_1_9() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("True", ""), NodeHealthy=("False", "NodeProvisioning"))
     row = machine_row(wire, "v1beta1")
@@ -98,6 +98,6 @@ def test_readiness_is_read_from_the_node_healthy_condition_before_cluster_api_1_
     assert (row.stand_in.ready.status, row.stand_in.available) == (Ready.FALSE, Ready.FALSE)
 
 
-def test_v1beta2_has_no_fallback_to_legacy_conditions() -> None:
+def test_readiness_of_a_v1beta2_machine_is_never_read_from_its_legacy_conditions() -> None:
     row = machine_row(before_the_upgrade(machine("v1beta2")), "v1beta2")
     assert (row.sight, row.stand_in, row.only_old_conditions) == (None, None, True)

@@ -47,7 +47,7 @@ def current(md: PoolRow, *sets: PoolRow, now: datetime = NOW) -> list[str]:
 
 
 @BOTH
-def test_current_machine_set_among_equal_templates_is_the_largest_then_oldest_then_first_by_name(version: str) -> None:
+def test_tie_between_matching_machine_sets_is_broken_by_most_replicas_then_oldest_then_name(version: str) -> None:
     md = wanted(version)
     assert current(md, one("a", version, replicas=1), one("b", version, replicas=2)) == ["b"]
     assert current(md, one("a", version, made=2), one("b", version, made=1)) == ["b"]

@@ -71,7 +71,7 @@ def with_message(kind: str, status: str, reason: str, message: str) -> dict[str,
         ("False", "NotDeleting", "", ""),
     ],
 )
-def test_deletion_progress_is_read_once_controller_starts_deleting(
+def test_reason_and_message_of_the_deleting_condition_are_reported_only_for_a_machine_being_deleted(
     status: str, reason: str, message: str, deletion: str
 ) -> None:
     wire = with_message("Deleting", status, reason, message)
@@ -93,7 +93,7 @@ def test_condition_message_is_truncated_to_200_characters() -> None:
 
 @BOTH
 @pytest.mark.parametrize("kind", ["OwnerRemediated", "HealthCheckSucceeded", "ExternallyRemediated"])
-def test_remediation_is_blocked_if_a_machine_health_check_condition_on_the_machine_is_false(
+def test_machine_is_not_remediated_if_its_conditions_show_that_a_machine_health_check_has_flagged_it(
     version: str, kind: str
 ) -> None:
     def claims(status: str) -> tuple[str, ...]:
@@ -118,7 +118,7 @@ def test_machine_status_is_stale_if_its_observed_generation_is_behind_the_spec(
     assert row.sight.stale is stale
 
 
-def test_machine_that_has_no_ready_condition_does_not_count_as_having_outdated_conditions() -> None:
+def test_status_of_a_machine_without_a_ready_condition_does_not_count_as_stale() -> None:
     """Check that a Machine without a Ready condition is not stale, because it has no earlier state to fall back on."""
     row = machine_row(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
     assert row.sight == Sight()
@@ -138,7 +138,7 @@ def test_connection_down_reason_marks_a_machine_as_unreachable_only_while_ready_
     assert seen("False") == (False, False)
 
 
-def test_readiness_fallback_before_cluster_api_1_9_uses_node_healthy() -> None:
+def test_readiness_is_read_from_the_node_healthy_condition_on_cluster_api_older_than_1_9() -> None:
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("False", "x"), NodeHealthy=("True", "y"))
     row = machine_row(wire, "v1beta1")
@@ -151,7 +151,9 @@ def test_readiness_fallback_before_cluster_api_1_9_uses_node_healthy() -> None:
 
 @pytest.mark.parametrize(("provisioned", "ready"), [(True, True), (False, False), (None, False)])
 @BOTH
-def test_infrastructure_ready_follows_provisioned_field(version: str, provisioned: bool | None, ready: bool) -> None:
+def test_machines_infrastructure_counts_as_ready_only_if_its_status_says_that_it_is_provisioned(
+    version: str, provisioned: bool | None, ready: bool
+) -> None:
     wire = machine(version)
     if version == "v1beta2":
         wire["status"]["initialization"] = {"infrastructureProvisioned": provisioned}
@@ -161,7 +163,7 @@ def test_infrastructure_ready_follows_provisioned_field(version: str, provisione
 
 
 @BOTH
-def test_infrastructure_that_broke_after_it_was_provisioned_is_not_ready(version: str) -> None:
+def test_infrastructure_ready_false_is_parsed_as_not_ready_even_if_the_machine_was_provisioned(version: str) -> None:
     """Check that InfrastructureReady=False overrides `infrastructureProvisioned`, which Cluster API never resets."""
     assert machine_row(machine(version), version).infrastructure_ready
     broken = {**HEALTHY, "InfrastructureReady": ("False", "ServerBroken")}
@@ -169,7 +171,7 @@ def test_infrastructure_that_broke_after_it_was_provisioned_is_not_ready(version
 
 
 @BOTH
-def test_a_deprecated_infrastructure_condition_does_not_override_the_current_one(version: str) -> None:
+def test_v1beta2_infrastructure_ready_condition_takes_precedence_over_the_deprecated_v1beta1_one(version: str) -> None:
     """After `clusterctl move`, the deprecated condition of a healthy Machine can stay False."""
     wire = machine(version, seen={**HEALTHY, "InfrastructureReady": ("True", "Ready")})
     old = wire["status"]["deprecated"]["v1beta1"] if version == "v1beta2" else wire["status"]
@@ -194,7 +196,7 @@ def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str)
 
 
 @BOTH
-def test_machine_is_not_remediated_if_its_node_is_under_pressure_but_still_ready(version: str) -> None:
+def test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_as_disk_pressure(version: str) -> None:
     """Check that a Ready Node under pressure, such as a full disk, is not remediated.
 
     It still serves, although its Machine is not Ready.
@@ -240,7 +242,7 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 
 
 @BOTH
-def test_talos_control_plane_machine_is_left_to_a_machine_health_check_only_for_external_remediation(
+def test_machine_health_check_blocks_remediating_a_talos_control_plane_only_if_it_remediates_externally(
     version: str,
 ) -> None:
     """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""
@@ -254,7 +256,7 @@ def test_talos_control_plane_machine_is_left_to_a_machine_health_check_only_for_
 
 @BOTH
 @pytest.mark.parametrize("mark", ["skip-remediation", "remediate-machine", "delete-machine"])
-def test_each_cluster_api_annotation_that_skips_remediates_or_deletes_a_machine_blocks_remediation(
+def test_skip_remediation_remediate_machine_and_delete_machine_annotations_each_block_remediation(
     version: str, mark: str
 ) -> None:
     found = machine_row(machine(version, annotations={f"{LABEL}{mark}": ""}), version)

@@ -64,7 +64,7 @@ def test_final_recheck_allows_remediation_if_cluster_pool_and_machine_are_unchan
         (changed("Machine", "metadata", resourceVersion="11"), CP, "Machine w-1 has changed since the last poll"),
     ],
 )  # fmt: skip
-def test_remediation_is_blocked_with_a_reason_if_a_pause_hold_or_machine_change_follows_the_poll(
+def test_remediation_is_blocked_if_the_cluster_was_paused_or_the_machine_changed_since_the_last_poll(
     change: Change, pool: Pool, said: str | None
 ) -> None:
     assert why(change, pool) == said

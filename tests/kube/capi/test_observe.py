@@ -232,7 +232,9 @@ def test_config_or_infrastructure_machine_without_cluster_label_is_still_checked
     assert not any("-metal" in one or "-config" in one for one in server.asked()[asked:]), "asked for once"
 
 
-def test_missing_config_or_infrastructure_machine_counts_as_up_to_date(serve: Serve, clock: StandingClock) -> None:
+def test_machine_counts_as_up_to_date_if_its_bootstrap_config_or_infrastructure_machine_is_missing(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve(**{METAL: [infrastructure_machine("other")], CONFIGS: []})
     seen = observer(server, clock).poll()
     assert (outdated(seen), plane(seen).unknown) == ({}, ())
@@ -303,7 +305,7 @@ def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind
     assert looks(eye)
 
 
-def test_poll_that_reuses_lists_from_a_failed_poll_does_not_claim_to_have_relisted_every_kind(
+def test_poll_is_not_marked_as_a_full_relist_if_it_reuses_lists_from_an_earlier_failed_poll(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()
@@ -316,7 +318,7 @@ def test_poll_that_reuses_lists_from_a_failed_poll_does_not_claim_to_have_relist
     assert looks(eye, eye.kinds)
 
 
-def test_resource_version_going_backwards_is_reported_in_all_later_snapshots(
+def test_all_later_polls_report_a_backup_restore_once_a_resource_version_has_gone_backwards(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()

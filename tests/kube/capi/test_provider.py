@@ -73,7 +73,9 @@ def test_remediation_is_refused_for_kubeadm_control_plane(lab: Kubeadm, scope: s
 
 
 @pytest.mark.parametrize("enforce", [True, False])
-def test_workers_scope_works_with_unsupported_control_plane_kind(lab: Kubeadm, enforce: bool) -> None:
+def test_workers_only_run_may_start_even_if_the_control_plane_is_of_an_unsupported_kind(
+    lab: Kubeadm, enforce: bool
+) -> None:
     lab.cluster["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
     lab.roll_workers(OLD)
     asked = {"enforce": enforce, "controlPlaneProvider": "other"}

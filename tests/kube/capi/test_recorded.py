@@ -84,7 +84,9 @@ def test_a_recording_is_small_and_holds_no_secret(lab: str) -> None:
 
 @pytest.mark.parametrize("plural", READERS)
 @EACH
-def test_object_recorded_in_v1beta1_and_v1beta2_parses_to_the_same_result(lab: str, moment: str, plural: str) -> None:
+def test_object_from_a_real_cluster_parses_to_the_same_result_in_v1beta1_and_v1beta2(
+    lab: str, moment: str, plural: str
+) -> None:
     new, old = (read(lab, moment, plural, version) for version in VERSIONS)
     assert new
     assert new == old

@@ -67,7 +67,7 @@ def test_poll_lists_all_machines_but_only_the_kinds_needed_for_the_pools_being_r
     assert Eye(scope).asks() == asked
 
 
-def test_each_poll_relists_only_machines_and_changed_kinds_except_for_a_full_relist_every_five_minutes() -> None:
+def test_kinds_other_than_machines_are_listed_again_only_after_a_change_or_every_five_minutes() -> None:
     eye = Eye()
     everything = eye.asks()
     assert eye.asks() == EVERY_POLL
@@ -80,7 +80,7 @@ def test_each_poll_relists_only_machines_and_changed_kinds_except_for_a_full_rel
     assert eye.asks() == EVERY_POLL
 
 
-def test_snapshot_reflects_fetched_objects_and_clock() -> None:
+def test_poll_builds_its_snapshot_from_the_fetched_objects_and_the_current_time() -> None:
     eye = Eye(required="Settled")
     eye.cluster.objects[-2:] = [
         talos_config("cp-1-config", data="x"),
@@ -130,7 +130,7 @@ def test_missing_control_plane_is_skipped_and_missing_cluster_raises_not_found()
         eye.poll()
 
 
-def test_infrastructure_kind_of_template_is_listed_before_any_machine_uses_it() -> None:
+def test_poll_lists_the_infrastructure_machine_kind_of_a_template_even_if_no_machine_uses_it_yet() -> None:
     """Check that the template's infrastructure kind is listed at once.
 
     Otherwise a missing permission would surface hours later, with the first machine of that kind.
@@ -164,7 +164,7 @@ def test_each_listed_kind_with_cluster_label_is_watched_once() -> None:
     assert eye.observer.kinds >= {CLUSTER, MACHINE, MACHINE_HEALTH_CHECK}
 
 
-def test_a_kind_that_is_first_read_in_mid_run_is_watched_from_then_on() -> None:
+def test_watch_is_started_for_a_resource_kind_that_is_first_needed_in_the_middle_of_a_run() -> None:
     eye = Eye()
     plane = eye.cluster.objects.pop(1)
     eye.poll()
@@ -185,7 +185,7 @@ def test_health_checks_are_found_without_the_label_of_the_cluster() -> None:
     assert [(one.name, one.machines) for one in eye.poll().health_checks] == [("all", ("cp-1", "w-1"))]
 
 
-def test_initial_polls_list_in_a_burst_and_later_ones_are_rate_limited() -> None:
+def test_polls_are_rate_limited_after_an_initial_burst_of_25_list_requests() -> None:
     """Check the rate limit on list requests: a burst of 25, then nine a minute."""
     eye = Eye()
     for _ in range(19):

@@ -93,7 +93,7 @@ def test_required_condition_counts_as_missing_if_it_exists_only_among_the_old_v1
 
 
 @BOTH
-def test_absent_strategy_fields_stay_absent(version: str) -> None:
+def test_missing_max_surge_and_max_unavailable_are_parsed_as_none_instead_of_defaults(version: str) -> None:
     bare = deployment(version)
     root = bare["spec"]["rollout"] if version == "v1beta2" else bare["spec"]
     root["strategy"] = {}

@@ -134,7 +134,7 @@ def test_each_blocking_control_plane_condition_is_reported_with_message_or_reaso
     assert control_plane_row(wire, "v1alpha3").state.held_up == ()
 
 
-def test_talos_config_and_infrastructure_rows_are_keyed_by_name() -> None:
+def test_parsed_talos_config_and_infrastructure_machine_are_identified_by_their_names() -> None:
     config = talos_config("cp-1-config")
     assert talos_config_row(config, "v1alpha3") == ("cp-1-config", talos_fingerprints(config["spec"]))
     assert infrastructure_row(infrastructure_machine("cp-1-metal"), "v1alpha3") == (
@@ -169,7 +169,9 @@ def test_control_plane_counts_as_initialized_if_any_status_field_or_condition_re
 
 
 @pytest.mark.parametrize(("field", "told"), [("kind", "homelab-cp"), ("name", "TalosControlPlane"), ("", "None")])
-def test_control_plane_ref_is_none_if_absent_and_kept_if_partial(field: str, told: str) -> None:
+def test_cluster_control_plane_ref_is_parsed_even_if_it_lacks_a_kind_or_name_and_is_none_if_absent(
+    field: str, told: str
+) -> None:
     wire = cluster()
     wire["spec"]["controlPlaneRef"].pop(field, None)
     if not field:

@@ -162,7 +162,7 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
 
 
 @BOTH
-def test_cluster_row_has_every_field(version: str) -> None:
+def test_cluster_object_is_parsed_with_the_expected_value_in_every_field(version: str) -> None:
     wire = cluster(version)
     wire["metadata"] |= {"deletionTimestamp": LATER, "annotations": {**PAUSED, "capi-rollout/hold": "x"}}
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
@@ -200,7 +200,7 @@ def strange(**changes: Any) -> str:
     return found.foreign
 
 
-def test_orphaned_machine_has_reason() -> None:
+def test_snapshot_states_why_an_orphaned_machine_belongs_to_no_pool() -> None:
     owner = {"apiVersion": "x", "kind": "KubeadmControlPlane", "name": "x", "uid": "x", "controller": True}
     assert strange() == "has no owner"
     assert "KubeadmControlPlane" in strange(owners=[owner])
@@ -242,7 +242,7 @@ def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -
     ]
 
 
-def test_machines_without_any_conditions_cause_no_note_about_an_old_cluster_api_version() -> None:
+def test_machines_without_any_conditions_are_not_reported_as_a_sign_of_an_old_cluster_api_version() -> None:
     """Check that the note about an old Cluster API version appears only if Machines have legacy conditions."""
     bare = machine("v1beta1", seen={})
     bare["status"]["conditions"] = []

@@ -70,14 +70,14 @@ def differences(have: Any, want: Any) -> list[str]:
 
 
 @pytest.mark.parametrize("case", DEEP_EQUAL)
-def test_talos_config_equality_matches_provider_deep_equal(case: str) -> None:
+def test_talos_configs_are_compared_like_the_talos_provider_compares_them(case: str) -> None:
     have, want, equal = DEEP_EQUAL[case]
     assert (not differences(have, want), not differences(want, have)) == (equal, equal)
     assert only_empty_in_one(talos_fingerprints(have), talos_fingerprints(want)) == set()
 
 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
-def test_empty_list_versus_missing_list_is_not_a_template_difference_but_can_still_be_detected(case: str) -> None:
+def test_empty_list_and_missing_list_compare_as_equal_but_the_empty_field_is_listed_separately(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == {case}
@@ -85,7 +85,7 @@ def test_empty_list_versus_missing_list_is_not_a_template_difference_but_can_sti
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
-def test_empty_image_factory_field_equals_an_absent_one_but_is_still_detected_as_empty(
+def test_empty_and_absent_image_factory_fields_have_equal_fingerprints_but_can_still_be_told_apart(
     empty: dict[str, Any],
 ) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)

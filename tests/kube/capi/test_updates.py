@@ -48,20 +48,24 @@ def test_failed_update_keeps_condition_message() -> None:
 
 
 @pytest.mark.parametrize(("at", "updated"), [(CREATED, False), ("2026-01-01T10:00:01Z", False), (LATER, True)])
-def test_initial_updating_condition_is_not_mistaken_for_finished_update(at: str, updated: bool) -> None:
+def test_updating_condition_set_to_false_at_machine_creation_does_not_count_as_a_finished_update(
+    at: str, updated: bool
+) -> None:
     row = read({}, "False", "v1.34.0", lastTransitionTime=at)
     assert (row.updating, row.update_changed_at is not None, bool(row.old_kubelet)) == ("", updated, updated)
 
 
 @pytest.mark.parametrize(("kubelet", "old"), [("v1.9.0", True), ("v1.35.0+rke2r1", False), ("v1.36.0", False)])
-def test_kubelet_is_reported_as_old_only_if_its_version_is_lower_than_the_machines(kubelet: str, old: bool) -> None:
+def test_kubelet_counts_as_old_only_if_it_is_older_than_the_version_in_the_machine_spec(
+    kubelet: str, old: bool
+) -> None:
     assert read({}, "False", kubelet).old_kubelet == (kubelet if old else "")
 
 
 @pytest.mark.parametrize(
     ("key", "sources"), [("receive-machines-from-machinesets", ("a", "b")), ("move-machines-to-machineset", ("set-1",))]
 )
-def test_annotations_show_which_machine_sets_machines_are_moved_from_in_an_in_place_update(
+def test_source_machine_sets_of_an_in_place_update_are_parsed_from_machine_set_annotations(
     key: str, sources: tuple[str, ...]
 ) -> None:
     item = machine_set()

@@ -94,7 +94,7 @@ def test_every_persisted_field_round_trips_through_annotations(name: str) -> Non
 
 
 @pytest.mark.parametrize("name", LASTING)
-def test_resumed_pod_keeps_every_persisted_field(name: str) -> None:
+def test_restarted_pod_recovers_every_run_state_field_that_is_persisted_in_the_lease(name: str) -> None:
     active = replace(full(), suspended_until=None)
     assert getattr(resumed(lasting_part(active), NOON, NOON), name) == getattr(active, name)
 
@@ -220,7 +220,7 @@ def test_lease_stores_the_justification_of_only_the_last_ten_remediation_actions
 
 
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_machines_outside_run_scope_use_no_lease_space(scope: str) -> None:
+def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annotations(scope: str) -> None:
     """Check that machines outside the run's scope take no space in the Lease.
 
     A control-plane run reads no MachineDeployments, so 5,000 healthy workers appear orphaned to it.

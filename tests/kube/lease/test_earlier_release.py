@@ -68,7 +68,7 @@ def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: s
     }
 
 
-def test_pool_generations_are_read_from_the_new_lease_key_if_the_legacy_key_is_also_present() -> None:
+def test_run_state_in_the_lease_is_read_from_the_pinned_key_rather_than_the_legacy_pins_key() -> None:
     """Check that the Lease's `pinned` key wins over the legacy `pins` key.
 
     Both can be present after switching between an older and a newer release.
@@ -151,7 +151,7 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
         assert keys(list(own)) >= keys(list(other))
 
 
-def test_lease_stores_only_remediation_states_and_machine_stages_that_the_previous_release_can_parse() -> None:
+def test_previous_release_knows_every_remediation_state_and_machine_lifecycle_stage_stored_in_the_lease() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
     memory = lease_state_of(RECORDED["act-sent"]).progress

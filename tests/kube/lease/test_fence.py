@@ -83,7 +83,9 @@ def test_first_pod_acquires_precreated_empty_lease(
     assert lease(world)["spec"]["holderIdentity"] == ME
 
 
-def test_later_pod_of_a_run_treats_an_empty_lease_as_having_been_deleted(bench: Bench, world: Simulation) -> None:
+def test_pod_that_is_not_the_runs_first_reports_the_lease_as_deleted_if_it_finds_it_empty(
+    bench: Bench, world: Simulation
+) -> None:
     put_bare_lease(world, {})
     later = fence(bench)
     assert f"Lease {LEASE_NAME} was deleted" in later.acquire(first_pod=False)
@@ -159,7 +161,7 @@ def test_lease_held_by_a_finished_workflow_does_not_block_a_new_run(
     ],
     ids=["its outcome", "its act"],
 )
-def test_run_has_lost_its_lease_if_the_holder_changed_even_if_the_lease_still_stores_the_runs_state(
+def test_run_treats_its_lease_as_lost_when_the_holder_changes_even_if_its_own_state_is_still_stored(
     bench: Bench, world: Simulation, kept: LeaseState, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
@@ -182,7 +184,7 @@ def test_write_removes_obsolete_annotations(bench: Bench, world: Simulation) -> 
     assert set(lease(world)) == {"apiVersion", "kind", "metadata", "spec"}
 
 
-def test_two_processes_of_one_run_see_each_others_writes(bench: Bench) -> None:
+def test_two_processes_of_one_run_detect_each_others_writes_to_the_lease(bench: Bench) -> None:
     first, second = holding(bench), holding(bench)
     assert first.confirm()
     second.write(LeaseState(outcome=outcome(None)))
@@ -229,7 +231,7 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     assert world.find("Lease", LEASE_NAME) is None
 
 
-def test_peek_reads_the_state_of_a_free_lease_or_this_runs_own_lease_without_reporting_a_conflict(
+def test_reading_the_lease_without_acquiring_it_reports_no_conflict_if_it_is_free_or_held_by_this_run(
     bench: Bench, world: Simulation
 ) -> None:
     assert fence(bench).peek() == (LeaseState(), None)
@@ -244,9 +246,7 @@ def test_peek_reads_the_state_of_a_free_lease_or_this_runs_own_lease_without_rep
         fence(bench).peek()
 
 
-def test_held_lease_counts_as_lost_when_one_of_its_annotations_cannot_be_parsed(
-    bench: Bench, world: Simulation
-) -> None:
+def test_run_treats_its_lease_as_lost_when_a_lease_annotation_cannot_be_parsed(bench: Bench, world: Simulation) -> None:
     mine = holding(bench)
     record = world.find("Lease", LEASE_NAME)
     assert record is not None

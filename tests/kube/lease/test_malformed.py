@@ -110,7 +110,7 @@ If accepted, the year-9999 timestamp would crash the step, because adding any du
         ("3000-01-01T00:00:00Z", False),
     ],
 )
-def test_timestamps_are_accepted_only_in_years_2000_to_2999(at: str, readable: bool) -> None:
+def test_lease_timestamp_outside_the_years_2000_to_2999_raises_malformed_error(at: str, readable: bool) -> None:
     """Check that only timestamps from 2000 to 2999 are accepted.
 
     Others come from a dead clock battery or a typo, and would give absurd durations or overflow.
@@ -161,7 +161,9 @@ MEANS = {
         ("outcome", "{", "(all of it: "),
     ],
 )
-def test_error_names_path_of_invalid_value(name: str, text: str, where: str) -> None:
+def test_error_for_a_malformed_lease_annotation_names_the_path_of_the_invalid_value(
+    name: str, text: str, where: str
+) -> None:
     with pytest.raises(Malformed) as caught:
         lease_state_of(lease(**{name: text}))
     assert where in str(caught.value)
@@ -172,7 +174,7 @@ WHOLE = {"budget": [ACT], "intent": acts(state="sent"), "outcome": OUTCOME, "pro
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", WHOLE)
-def test_truncated_or_corrupted_annotation_is_rejected(name: str) -> None:
+def test_parsing_a_truncated_or_corrupted_lease_annotation_raises_an_error_that_names_it(name: str) -> None:
     text = json.dumps(WHOLE[name])
     assert lease_state_of(lease(**{name: text}))
     for length in range(len(text)):

@@ -1,4 +1,8 @@
-"""Checks of the kubeconfig context, Argo CD's health check, Talos and notification Secrets, and stalled runs."""
+"""The `doctor` checks of the installation's surroundings.
+
+They cover the kubeconfig context, Argo CD's custom health check, the Secrets for Talos and for notifications, and runs
+that have stalled.
+"""
 
 import base64
 from collections.abc import Iterator
@@ -148,8 +152,8 @@ def _never_begun(facts: Facts, run: Object) -> bool:
 def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
     """Return a message if the Cluster's Lease is held by a run that has stopped renewing it, else None.
 
-    A finished run in `namespace` is not reported, because the next run takes over its Lease. A run in another namespace
-    is reported whether or not it has finished.
+    `namespace` is the one in which this installation's runs execute. A finished run in it is not reported, because the
+    next run takes over the Lease. A run in any other namespace is reported even if it has finished.
     """
     holder, renewed = Holder.parse(text(lease, "spec", "holderIdentity")), instant(lease, "spec", "renewTime")
     if holder is None or renewed is None or facts.now - renewed <= SILENT:

@@ -139,9 +139,10 @@ def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def _admits(facts: Facts, cluster: Cluster, override: Override) -> bool:
-    """Return whether the override is still in effect.
+    """Return whether an operator's override of the gate is still in effect.
 
-    A one-machine override is spent once its Machine is deleting or its MachineSet has another generation.
+    An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
+    MachineSet's generation differs from the one recorded in the override.
     """
     kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
     return kind is None or any(

@@ -1,5 +1,7 @@
-"""Checks for `protect: true`, which blocks the deletion of pools: its admission policies are installed as generated,
-are enforced, and do not block deleting a whole Cluster.
+"""The `doctor` checks for `protect: true`, the setting that blocks the deletion of pools.
+
+They verify that its admission policies are installed as generated and are enforced. They also verify that a whole
+Cluster can still be deleted.
 """
 
 from collections.abc import Iterator
@@ -64,10 +66,10 @@ def _settings(permit: Object) -> tuple[str | None, str | None]:
 
 
 def _core_controller(facts: Facts) -> Iterator[Row]:
-    """Check that the Cluster API core controller runs as the one user that the protection policy allows to delete
-    pools.
+    """Check that Cluster API's core controller runs as the user that is still allowed to delete pools under `protect:
+    true`.
 
-    Otherwise the pools of a deleted Cluster would never be removed.
+    If it runs as another user, it cannot remove the pools of a deleted Cluster.
     """
     configured, found = facts.site.cluster_api_user, running(facts, CAPI)
     expected = configured or f"a ServiceAccount named {CORE_ACCOUNT}"

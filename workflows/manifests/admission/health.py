@@ -64,17 +64,20 @@ _PENDING = {
 """A Lua condition for each pool kind that is true while the pool still has machines to remove."""
 
 LISTED = 50
-"""Maximum number of enforce-mode clusters to name individually in an Argo CD health check's Lua, because all Argo CD
-settings must fit into argocd-cm.
+"""The maximum number of enforce-mode clusters that get their own message in the Lua of an Argo CD health check.
+
+With more clusters, all share one generic message, because all of Argo CD's settings must fit into the ConfigMap
+argocd-cm.
 """
 _CLUSTER = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 _LOOKUP = f"hints[{_CLUSTER}]"
 
 
 def checks(site: Site) -> dict[Kind, str]:
-    """Return the Argo CD health checks by kind.
+    """Return the Lua code of the Argo CD health checks, by kind.
 
-    A check sees only one object, so the enforced clusters are listed in its code.
+    The names of the clusters in enforce mode are written into that code, because a health check can read only the one
+    object that it checks.
     """
     adapters = filter(None, map(site.adapter_of, site.clusters))
     others = {KINDS[each.kind.name] for each in adapters if each.kind.name != TALOS_CONTROL_PLANE.name}

@@ -27,9 +27,9 @@ from workflows.manifests.metadata import Manifest
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 SPELLED_OUT = 20
-"""The number of clusters above which the admission policy's CEL expressions use a shorter form.
+"""The number of clusters above which the admission policy stops listing every cluster name in its CEL expressions.
 
-If something applies to most clusters, the shorter form lists only the exceptions.
+Above it, a condition that applies to most clusters lists only the clusters to which it does not apply.
 """
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
@@ -120,7 +120,10 @@ _REMEDIATING = """\
 
 @dataclass(frozen=True, slots=True)
 class GatedDelete:
-    """A cluster whose control-plane provider begins a removal by deleting the Machine."""
+    """The data that the admission policy needs to block one cluster's control-plane Machine deletions.
+
+    It is used if the cluster's control-plane provider begins a machine's removal by deleting the Machine object.
+    """
 
     cluster: str
     service_account: str
@@ -129,10 +132,11 @@ class GatedDelete:
     remediates_itself: bool
 
     def expression(self, clusters: str) -> str:
-        """Return CEL that matches the provider's DELETE of a Machine for a rollout or scale-down.
+        """Return a CEL expression that matches the control-plane provider's DELETE of a Machine in a rollout or
+        scale-down.
 
-        It matches only Machines with the provider's pre-terminate hook. A teardown does not match, because the provider
-        then removes that hook first.
+        It matches only Machines that have the provider's pre-terminate hook. Deleting the whole control plane therefore
+        does not match, because the provider then removes that hook first.
         """
         clauses = [
             clusters,
@@ -153,8 +157,8 @@ def _provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -
 def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
     """Return a CEL expression that is true if the request's cluster is in `names`.
 
-    `clusters` are all the clusters that the policy matches. If `names` is long and holds most of them, the expression
-    excludes the rest instead, which is shorter.
+    `clusters` lists every cluster that the admission policy covers. If `names` is long and holds most of them, the
+    expression takes the shorter form "not one of the other clusters".
     """
     if len(names) > max(SPELLED_OUT, len(clusters) / 2):
         others = sorted(set(clusters) - set(names))
@@ -200,12 +204,12 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
 ) -> Manifest:
     """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
 
-    The policy's own selectors list the clusters and honour the Namespace's opt-out label. Selectors on the bindings are
-    not enough: if the RolloutPermit CRD is missing, the API server ignores them and rejects everything that the policy
-    matches.
-
     `control_planes` maps each cluster whose control plane is gated to the kind of that control plane. `exempt` lists
     the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME.
+
+    The selectors for the clusters and for the Namespace's opt-out label must be on the policy itself, not only on its
+    bindings. If the RolloutPermit CRD is missing, the API server ignores the bindings' selectors and rejects everything
+    that the policy matches.
     """
     clusters = list(clusters)
     variables = _VARIABLES | {"startsUpdate": _starts_update(control_planes, clusters) if control_planes else "false"}

@@ -183,9 +183,9 @@ def binding_spec(namespace: str, cluster: str) -> Manifest:
 def scale_binding_spec(namespace: str) -> Manifest:
     """Return the spec of the binding for the admission policy that limits scale-downs.
 
-    One binding covers all protected clusters of a namespace. It also matches clusters in watch mode, which have no
-    RolloutPermit, so it allows a request if none is found. That is safe in enforce mode, where the gate blocks machine
-    removals if the RolloutPermit is missing.
+    One binding covers all protected clusters of a namespace. It allows a request if it finds no RolloutPermit, because
+    clusters in watch mode have none. This is safe for clusters in enforce mode too: if their RolloutPermit is missing,
+    the gate blocks machine removals.
     """
     selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}
     return {

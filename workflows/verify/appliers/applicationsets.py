@@ -1,4 +1,8 @@
-"""Expand Argo CD ApplicationSets into Applications. A path with an unresolved value covers every matching folder."""
+"""Expand Argo CD ApplicationSets into Applications.
+
+If a source path contains a template value that cannot be resolved offline, every folder that could match the path is
+used.
+"""
 
 import json
 from collections.abc import Iterator
@@ -18,7 +22,9 @@ from workflows.yamls.located import Node, Place
 
 Keys = tuple[str | int, ...]
 Options = tuple[Keys, Node]
-"""A source option in an ApplicationSet template: its key path and its node."""
+"""The key path and YAML node of a rendering option, such as `kustomize` or `helm`, in the source of an ApplicationSet's
+template.
+"""
 CHANGING = ("kustomize", "directory", "plugin", "helm")
 """The keys of an Application source that affect how its manifests are rendered."""
 
@@ -69,10 +75,11 @@ def _generate(item: Object) -> str:
 
 
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
-    """Add a finding to a generated Application for each part of its ApplicationSet that cannot be resolved offline.
+    """Report each part of an ApplicationSet that `verify` cannot resolve offline.
 
-    Return the Application. Nothing is added if it has no objects that `verify` checks. All Applications of the set get
-    identical findings, so each is reported only once.
+    The findings are added to `applier`, an Application generated from the set, which is then returned. Nothing is added
+    if it has no objects that `verify` checks. All Applications of the set get identical findings, so the user sees each
+    only once.
     """
     if any(each.judged for each in applier.objects):
         unread = [
@@ -84,7 +91,7 @@ def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
 
 
 def _sources(template: Node) -> Iterator[Keys]:
-    """Yield the key path of each source in the template."""
+    """Yield the YAML path of `spec.source` and of each `spec.sources` entry in an ApplicationSet's template."""
     yield "spec", "source"
     for number, _ in enumerate(template.items("spec", "sources")):
         yield "spec", "sources", number
@@ -131,10 +138,11 @@ def _over(below: Node, above: Node) -> Node:
 
 
 def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
-    """Expand an Application template whose source path has an unresolved variable.
+    """Yield (folder, copy of the Application template with that source path) for each folder that the path may refer
+    to.
 
-    Yield (folder, template with that path) for each folder that matches. If there is nothing to expand, yield ("",
-    template).
+    This applies to a path with an unresolved variable: `clusters/{{name}}` is matched as `clusters/*`. If the path has
+    no such variable or no folder matches, yield ("", template).
     """
     for keys in _sources(template):
         path = template.text(*keys, "path")

@@ -19,9 +19,10 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """A manifest's location in the repository, used to find the nearest Argo CD configuration.
+    """The location of a manifest in the repository, as a set of paths. It is used to find the Argo CD configuration
+    whose paths are most similar.
 
-    It consists of several paths, such as the manifest's own file and the file of the Application that applies it.
+    The paths include, for example, the manifest's own file and the file of the Application that applies it.
     """
 
     def __init__(self, paths: Iterable[str]) -> None:
@@ -59,7 +60,7 @@ class ArgoCd:
 
 
 class ArgoCds:
-    """The Argo CD instances configured in one tree."""
+    """The Argo CD instances that a GitOps repository configures."""
 
     def __init__(self, appliers: list[Applier], documents: list[Node], written: list[Object]) -> None:
         self._found: dict[tuple[ArgoCd | None, str], list[Node]] = {}
@@ -69,11 +70,11 @@ class ArgoCds:
         self._documents = [each for each in documents if each.place.path not in claimed]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
-        """Return the Argo CD instances that may sync this object. None in the list stands for an instance whose
-        argocd-cm is not in the repository.
+        """Return the Argo CD instances that may sync this object.
 
-        If several are equally likely, return them all. Requiring a setting in one too many is harmless, but missing the
-        right one can block a sync forever.
+        None in the list stands for an instance whose argocd-cm is not in the repository. If several instances are
+        equally likely, all are returned. It is harmless if `verify` asks for a setting in an instance that does not
+        need it, but a sync can block forever if the right instance lacks the setting.
         """
         if len(self.known) < 2:
             return [*self.known] or [None]
@@ -102,7 +103,10 @@ class ArgoCds:
 
 
 def _best(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
-    """Return all instances that tie for the best `fit` score."""
+    """Return the Argo CD instances for which the function `fit` gives the highest score.
+
+    If several tie, return all of them.
+    """
     fits = {each: fit(each) for each in known}
     best = max(fits.values())
     return [each for each, its in fits.items() if its == best]

@@ -41,9 +41,11 @@ _EITHER = re.compile(r"(\{[^{}]*\})")
 
 
 def application(item: Object, context: Context, sign: str = "") -> Applier:
-    """Render an Argo CD Application's sources, and return the resulting objects and their destination.
+    """Render an Argo CD Application's sources, and return the resulting objects with their destination cluster and
+    namespace.
 
-    A source outside the repository is not rendered, but added to `context.elsewhere`.
+    A source in another repository is not rendered. It is only recorded in `context.elsewhere`, so that `verify` can
+    warn about it.
     """
     spec = item.root.at("spec") or item.root
     builds = [build for source in _sources(spec) if (build := _build(item, source, spec, context)) is not None]

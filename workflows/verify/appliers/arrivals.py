@@ -53,8 +53,8 @@ class Arrival:
 
 
 Brought = list[tuple[Applier, list[Arrival]]]
-"""A list of pairs: an Application, Kustomization or HelmRelease, and the child objects of those
-kinds that it applies.
+"""A list that pairs each Application, Kustomization or HelmRelease with the nested Applications, Kustomizations and
+HelmReleases that it deploys.
 """
 
 
@@ -66,7 +66,8 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
     """Return all Applications, Flux Kustomizations and HelmReleases in the repository, each with the objects that it
     applies.
 
-    The search starts from `first`: the repository's objects as read from the files, before any Argo CD or Flux patches.
+    The argument `first` is where the search starts. It holds the repository's objects as read from the files, before
+    Argo CD or Flux patches them.
     """
     arrivals = [
         Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)
@@ -119,8 +120,8 @@ class _Reader:
     def read(self, arrival: Arrival) -> Brought:
         """Render one Application, ApplicationSet, Kustomization or HelmRelease.
 
-        Return each result together with the nested objects of those kinds that it deploys. Raises TooMany if the
-        repository has too many of them.
+        Return it paired with the nested objects of these four kinds that it deploys. For an ApplicationSet, return one
+        pair for each Application that it generates. Raises TooMany if the repository has too many such objects.
         """
         key = id(arrival.item.root), id(arrival.around)
         if key not in self._read:

@@ -31,7 +31,7 @@ OWN = "flux-system"
 class Context:
     sources: Sources
     paths: list[str]
-    """Files that may contain manifests, excluding chart files."""
+    """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
     files: list[str]
     """All YAML, JSON and Jsonnet files."""
     places: Places
@@ -62,11 +62,11 @@ class Context:
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
     def referred(self, entry: Node, by: Object, around: list[Object]) -> Object | None:
-        """Return the ConfigMap or Secret named by `entry`, such as a `valuesFrom` item of the Flux object `by`. None if
-        not found.
+        """Return the ConfigMap or Secret that the Flux object `by` refers to in `entry`, such as a `valuesFrom` item.
+        None if not found.
 
-        A multi-cluster repository has one of that name per cluster. So prefer those in `around`, which are applied
-        together with `by`, and then the one in the nearest file.
+        A repository with several clusters can hold several objects with that name. Those in `around`, which are applied
+        together with `by`, are preferred. Among several matches, the one in the nearest file wins.
         """
         named = self._named(around, entry) or self._named(self.known, entry)
         found = [item for item in named if item.namespace in ("", by.namespace)]
@@ -119,8 +119,8 @@ class Context:
     def gone(self, item: Object, at: Node, url: str) -> Build | None:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
 
-        `at` holds the path, and `url` is the repository that the object refers to. Return None if the path exists or
-        `url` is another repository.
+        `at` is the YAML node that holds the path. `url` is the object's source repository. Return None if the path
+        exists, or if the source is another repository.
         """
         path = str(at.value)
         if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path):
@@ -129,9 +129,10 @@ class Context:
         return Build(os.path.normpath(path), problems=[finding("build", item, at.place, text)])
 
     def values(self, by: Object, files: list[tuple[Node, str | None]], next: str, *, optional: bool) -> list[str]:
-        """Return the text of each Helm values file. `files` pairs each file's YAML reference with its resolved path.
+        """Return the text of each Helm values file. Each item of `files` is the YAML entry that names a file, and the
+        file's path.
 
-        Missing files are added to `elsewhere`, the list of content that `verify` could not read.
+        A missing file is recorded in `self.elsewhere`, the list of content that `verify` could not read.
         """
         texts = []
         for entry, path in files:

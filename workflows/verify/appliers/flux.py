@@ -31,9 +31,10 @@ def is_kustomization(item: Object) -> bool:
 
 
 def kustomization(item: Object, around: list[Object], context: Context) -> Applier:
-    """Build a Flux Kustomization and return it with the objects that it applies.
+    """Render a Flux Kustomization, and return it together with the objects that it applies.
 
-    `around` holds the objects that are applied together with the Kustomization itself.
+    `around` holds the objects that are deployed alongside the Kustomization. They are searched for objects that it
+    refers to, such as a ConfigMap of variables.
     """
     path = item.root.text("spec", "path") or "."
     builds = _builds(item, path, around, context)
@@ -119,7 +120,10 @@ def _overlay(item: Object) -> Overlay:
 
 
 def _generated(item: Object, folder: str, context: Context) -> Node:
-    """Return the kustomization that Flux generates for a folder without one: all files and kustomized subfolders."""
+    """Return the kustomization that Flux generates for a folder that has none.
+
+    It lists all YAML files. A subfolder with its own kustomization is listed as one entry, in place of its files.
+    """
     depth = len(PurePath(f"./{item.root.text('spec', 'path')}").parts)
     root, ignore = os.path.normpath(folder + "/.." * depth), context.ignores.get(_source(item), "")
     there = (path for path in context.walked(folder) if path.endswith(YAML))
@@ -151,9 +155,9 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
 
 
 def release(item: Object, around: list[Object], context: Context) -> Applier:
-    """Render a Flux HelmRelease, and return an Applier that holds the rendered objects.
+    """Render a Flux HelmRelease, and return it together with the objects that it would deploy.
 
-    If the chart is outside this repository, it is only recorded in `context.elsewhere`.
+    A chart from outside this repository is not rendered, and is only recorded in `context.elsewhere`.
     """
     namespace = item.root.text("spec", "targetNamespace") or item.namespace
     chart = item.root.at("spec", "chart", "spec") or item.root.at("spec", "chartRef") or item.root

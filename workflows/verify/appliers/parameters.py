@@ -17,7 +17,7 @@ from workflows.yamls.reading import TooMany
 Values = dict[str, Any]
 """The nested parameters of one generated Application."""
 MOST = 5_000
-"""The maximum number of Applications in one ApplicationSet."""
+"""The maximum number of Applications that `verify` generates from one ApplicationSet. More raise TooMany."""
 OPEN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 _NOTHING = Node({}, Place("", 0))

@@ -1,13 +1,14 @@
 """Guess which management cluster each top-level Argo CD Application or Flux Kustomization belongs to.
 
-These top-level objects are called roots. A user applies them by hand, so the repository does not name their cluster. By
-default, roots in the same folder share a cluster, and roots in different folders do not.
+A user applies these top-level objects (roots) by hand, so the repository does not name their cluster. By default, each
+folder of roots is assumed to be one cluster.
 
-Two roots cannot share a cluster if both define an object that a cluster has only once, such as `argocd-cm`. The file of
-each such root is assigned to the first cluster that has none of its objects yet.
+Two roots must belong to different clusters if both define an object that a cluster has only once, such as `argocd-cm`.
+Each root's file is then assigned to the first cluster where it causes no such clash.
 
-A duplicate machine pool is not taken as a sign of two clusters. More often, a cluster's folder was copied and one pool
-was not renamed. The same goes for two roots that apply the same file: one of them is usually redundant.
+Other duplicates are more likely mistakes than signs of a second cluster. A duplicate machine pool usually comes from
+copying a cluster's folder without renaming the pool. If two roots apply the same file, one of them is usually
+redundant.
 """
 
 from collections.abc import Iterator
@@ -19,13 +20,17 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import APPLIERS, Key, Object
 
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
-"""The kinds that help to tell clusters apart: if two files define the same object of such a kind, they are assumed to
-be for different clusters.
+"""The kinds of objects that one management cluster should define only once.
 
-Among ConfigMaps, only argocd-cm counts.
+If two files define the same object of such a kind, `verify` assumes that the files are for different clusters. Among
+ConfigMaps, only argocd-cm counts.
 """
 Brought = dict[tuple[str, Key], str]
-"""Maps (destination cluster, object key) to the kustomization or file that defines the object."""
+"""A mapping that shows where each object is defined.
+
+The key is the object's destination cluster and its (group, kind, namespace, name). The value is a kustomization or a
+file.
+"""
 
 
 @dataclass(frozen=True, eq=False)
@@ -39,7 +44,7 @@ class Root:
     It is a file or a kustomization folder.
     """
     appliers: list[Applier]
-    """This top-level Argo CD Application or Flux Kustomization, and all those that it deploys
+    """All Argo CD Applications or Flux Kustomizations in this tree: the top-level one, and those that it deploys
     directly or indirectly.
     """
     brings: bool
@@ -76,11 +81,10 @@ def _are_several(roots: list[Root]) -> bool:
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Infer which management cluster each entry point in the folder `home` belongs to, and return a cluster ID for
-    each.
+    """Return a management cluster ID for each file or kustomization in the folder `home` that a user applies by hand.
 
-    An entry point is a file or kustomization that a user applies by hand. The first cluster's ID is the folder's name,
-    so that it stays the same when a second cluster is added.
+    The repository does not name these clusters, so they are inferred. The first cluster's ID is the folder's name, so
+    that this ID stays the same when a second cluster is added.
     """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)
@@ -106,9 +110,10 @@ def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
 
 
 def _contradict(brought: list[Brought]) -> bool:
-    """Return whether two top-level Applications or Kustomizations cannot belong to the same management cluster.
+    """Return whether these top-level Applications or Kustomizations must belong to different management clusters.
 
-    That is so if they define, in different places, an object that a cluster has only once, such as argocd-cm.
+    They must if each has its own definition of an object that exists only once per cluster, such as the ConfigMap
+    argocd-cm.
     """
     seen: Brought = {}
     for each in brought:

@@ -16,13 +16,13 @@ _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
 _VARIABLE = re.compile(rf"\$\$|\$\{{(\w+)(?:(\^\^?|,,?)|(:[=?+-]|=)({_ARGUMENT}*)|(//?|##?|%%?|:)({_ARGUMENT}+))?\}}")
 """Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
 NESTED = 5
-"""The maximum nesting depth of variables within defaults."""
+"""The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
 _DOLLAR, _OPEN = "\0", "\1"
 """Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
 _OFF = "kustomize.toolkit.fluxcd.io/substitute"
 
 Source = tuple[Node, Object | None]
-"""A `substituteFrom` entry and the object that it refers to, or None if that is not in the tree."""
+"""A Flux `substituteFrom` entry, and the ConfigMap or Secret that it names (None if that is not in the repository)."""
 
 
 class Variables:

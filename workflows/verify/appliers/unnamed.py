@@ -13,9 +13,9 @@ from workflows.verify.objects import grouped
 
 
 def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> list[Applier]:
-    """Build the kustomizations and folders of plain manifests that nothing in the repository refers to.
+    """Build the kustomizations and manifest folders that nothing in the repository refers to.
 
-    A user may apply these by hand, so each is returned as its own Applier (a source of applied objects).
+    A user may apply any of them by hand, so each is returned as a separate source of deployed objects.
     """
     found = [Applier(f"kustomization {each}", Engine.UNKNOWN, [context.builder.build(each)]) for each in roots]
     for folder, paths in _groups(context, loose, top).items():
@@ -29,7 +29,8 @@ def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]
     """Split the files into groups that a user may apply together, keyed by folder.
 
     Normally all files form one group. If two folders define the same object, they are assumed to be separate
-    installations, and each gets its own group. Their parent folder is then also split off from the folders beside it.
+    installations, and each gets its own group. For example, if `sites/a` and `sites/b` do, then they and the rest of
+    `sites` are all split off from the files outside `sites`.
     """
     parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
     below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)

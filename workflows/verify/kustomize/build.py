@@ -55,8 +55,8 @@ class Build:
     def misfit(self, place: Place, error: NoFit, text: str = "") -> None:
         """Record `error` as a build error, unless it may be a false alarm.
 
-        An error about a missing object is ignored if `verify` has not read all of the build's sources. The object may
-        be defined in one of the others.
+        An error about a missing object is ignored if the build has sources that `verify` does not read, because the
+        object may be defined there.
         """
         if not (isinstance(error, Absent) and self.partial):
             self.stop(place, f"{text}{error}")

@@ -34,9 +34,10 @@ def sources(entry: Node) -> Iterator[tuple[Node, str, str]]:
 
 
 def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: "") -> Object:
-    """Return the generated ConfigMap or Secret. Raises NoFit.
+    """Return the ConfigMap or Secret that one kustomize generator entry produces. Raise NoFit if kustomize would fail.
 
-    `read` returns a file's text. It is used only for ConfigMaps, from which Flux takes variables and values.
+    `read` returns a file's text. Files are read only for ConfigMaps, because Flux takes variables and Helm values from
+    them.
     """
     literals = [(each, *str(each.value).partition("=")[::2]) for each in entry.items("literals")]
     keys = [key for _, key, _ in literals] + [key for _, key, _ in sources(entry) if key]
@@ -58,7 +59,11 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
 
 
 def taken_in(items: list[Object], made: Object, behavior: str) -> list[Object]:
-    """Return the items with a generated object added, merged or replaced according to `behavior`. Raises NoFit."""
+    """Return the build's objects with a generated ConfigMap or Secret included.
+
+    The generator's `behavior` decides whether it is added, is merged into an existing object or replaces one. Raise
+    NoFit if kustomize would fail.
+    """
     same = [item for item in items if identities(item) & identities(made)]
     if behavior in ("merge", "replace"):
         if len(same) != 1:
@@ -85,9 +90,10 @@ def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
 
 
 def appended(there: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
-    """Add the objects in `more` to the index `there`, and return those that it already contained.
+    """Add the objects in `more` to the dictionary `there`, and return the duplicates that were already in it.
 
-    Each duplicate comes with a message that gives the file and line of the first definition. Raises TooMany.
+    Each duplicate comes with a message that gives the file and line of its first definition. Raises TooMany if the
+    build has too many objects.
     """
     if len(there) + len(more) > MOST:
         raise TooMany(f"{MOST:,} objects in one build")

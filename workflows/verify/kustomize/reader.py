@@ -19,7 +19,7 @@ _SEPARATOR = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 class Reader:
     """A reader of the files that a kustomization refers to.
 
-    If `restricted`, they must be in or below its folder, which is kustomize's default.
+    If `restricted` is true, the files must be in or below the kustomization's folder, as kustomize requires by default.
     """
 
     def __init__(self, sources: Sources, *, restricted: bool) -> None:

@@ -133,9 +133,10 @@ def _without_identity(patch: Node, kept: tuple[str, ...]) -> Node:
 
 
 def moved(items: list[Object], namespace: Node) -> tuple[list[Object], list[Move]]:
-    """Set the namespace on every object, and return the objects and the overridden namespaces.
+    """Apply a kustomization's `namespace` field to the objects.
 
-    As in kustomize, references inside custom resources are not changed. Raises NoFit if two objects collide.
+    Return the updated objects, and a Move for each one that had specified a different namespace. As in kustomize,
+    references inside custom resources are not changed. Raises NoFit if two objects end up with the same identity.
     """
     result, moves = [], []
     for item in items:

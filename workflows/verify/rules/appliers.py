@@ -31,7 +31,7 @@ OTHERS = frozenset(
 `verify` does not read the manifests that they deploy.
 """
 OURS = "capi-rollout"
-"""A substring of the name of every orchestrator object, in particular its Roles."""
+"""The text that occurs in the name of every Kubernetes object that this tool installs, in particular its Roles."""
 
 
 def namespaces(tree: Tree) -> Iterator[Finding]:

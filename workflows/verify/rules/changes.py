@@ -25,10 +25,10 @@ IN_PLACE = {
     "Metal3MachineTemplate": ("spec.nodeReuse", "spec.template.spec.automatedCleaningMode"),
     DATA: ("spec.clusterName", "spec.templateReference"),
 }
-"""The fields of an infrastructure template that may be edited in place, by kind. Metadata may always be edited.
+"""The fields of an infrastructure template that may be edited without creating a new template, by kind.
 
-Metal3's controller copies the two Metal3MachineTemplate fields to existing machines. With `nodeReuse`, a Metal3 pool
-can roll out without a spare machine.
+Metadata may always be edited. Metal3's controller copies `nodeReuse` and `automatedCleaningMode` to existing machines.
+With `nodeReuse`, a Metal3 pool can roll out without a spare machine.
 """
 
 
@@ -63,11 +63,11 @@ def diff(since: str, place: Place) -> str:
 
 
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Pair each object with its version in the earlier commit, and yield (new, old). Objects without one are skipped.
+    """Yield (new, old) for each object that also exists in the earlier commit.
 
-    The old version is the one in the same file, applied by the same Application or Kustomization. An object that has
-    moved is matched by name, but a shared name alone does not pair objects of separate installations. Making an
-    object's namespace explicit does not break the match.
+    The old version is normally in the same file and applied by the same Application or Kustomization. An object that
+    has moved is matched by name. Objects of separate installations are not paired just because they share a name. An
+    object still matches if its namespace has been made explicit.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}

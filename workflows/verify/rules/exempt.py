@@ -36,9 +36,9 @@ def run_values(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Ma
 
 
 def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
-    """Return whether the pool is listed in the `exempt` parameter of its cluster's runs.
+    """Return whether the pool is listed in its cluster's `exempt` run parameter.
 
-    `item` is the pool itself, or the Cluster whose topology describes it.
+    `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
     """
     cluster = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
     keys = run_values(tree, applier, item.namespace or applier.namespace, cluster).get("exempt", "").split(",")

@@ -1,7 +1,9 @@
-"""Detect a GitOps sync that deadlocks in a Kubernetes minor upgrade.
+"""Detect a GitOps sync that would deadlock in a Kubernetes minor upgrade.
 
-The sync waits for healthy MachineDeployments before it applies the control plane, but they wait for the control plane's
-upgrade. Argo CD applies the next wave only when the current one is healthy, and its built-in check requires a
+In this deadlock, Argo CD or Flux does not apply the control plane until the MachineDeployments are healthy. But they
+cannot become healthy until the control plane is upgraded.
+
+Argo CD applies the next sync wave only when the current one is healthy, and its built-in check requires a
 MachineDeployment to be Running. Flux waits if `wait` or `healthChecks` is set.
 """
 

@@ -11,15 +11,17 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""The group key for irrelevant objects when MachineDeployments are grouped by cluster name, or Clusters by
-control-plane name. It matches no real name.
+"""A placeholder key that matches no real name, for objects of other kinds.
+
+It is used when the repository's objects are indexed to find MachineDeployments by cluster name, or Clusters by
+control-plane name.
 """
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Return the pairs of objects that must be applied in order.
+    """Return each pair of objects (first, second) in which the first must be applied before the second.
 
-    A bootstrap template precedes its MachineDeployments, and those precede their control plane.
+    A bootstrap template must be applied before its MachineDeployments, and those before their cluster's control plane.
     """
     # A name with an unfilled clusterctl variable links objects only within one template.
     found = ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)

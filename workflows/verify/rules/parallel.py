@@ -1,4 +1,7 @@
-"""Detect a commit that rolls out several MachineDeployments of one cluster, each with its own budget in Cluster API."""
+"""Detect a commit that rolls out several MachineDeployments of one cluster at once.
+
+Cluster API applies `maxUnavailable` to each of them separately, so their unavailable machines add up.
+"""
 
 from collections.abc import Iterator
 

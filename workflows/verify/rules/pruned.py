@@ -52,7 +52,8 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
 def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
     """Return identifiers of the clusters to which the GitOps repository deploys this object.
 
-    A copy of the object does not count if no Application or Kustomization refers to its file any longer.
+    A manifest that is still in the repository does not count if no Application or Kustomization refers to its file any
+    longer.
     """
     named = (each for each in tree.around(applier, name_of).get(item.name, []) if each[1].key[:2] == item.key[:2])
     same = (other for other, each in named if same_namespace(other.key(each)[2], applier.key(item)[2]))
@@ -64,10 +65,10 @@ def has_machines(item: Object) -> bool:
 
 
 def deletes(by: Object, item: Object) -> bool:
-    """Return whether the Application or Kustomization `by` deletes `item` once it is removed from git.
+    """Return whether the Argo CD Application or Flux Kustomization `by` deletes `item` once `item` is removed from git.
 
-    Pruning must be enabled. Even then Argo CD keeps a pool, because its Cluster owns it. Flux also prunes owned
-    objects.
+    Both delete only if pruning is enabled. Flux then deletes Clusters and pools. Argo CD deletes only Clusters: it does
+    not prune a pool, because the pool is owned by its Cluster.
     """
     return _prunes(by, item) and (by.kind == "Kustomization" or item.is_a(CLUSTER))
 

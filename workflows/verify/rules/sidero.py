@@ -1,4 +1,6 @@
-"""Determine which Sidero Metal ServerClass and Servers patch the Talos configuration of each pool."""
+"""Find the Sidero Metal ServerClass and Servers that each pool may use, because their patches also change the pool's
+Talos configuration.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

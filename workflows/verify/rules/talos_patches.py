@@ -31,11 +31,11 @@ def patches(tree: Tree) -> Iterator[Finding]:
 
 
 def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Chains") -> Iterator[Finding]:
-    """Yield findings for a Sidero Server's Talos patches, applied on top of the patches of each pool that may use the
-    Server.
+    """Yield the problems in a Sidero Server's Talos patches. They are checked once for each pool that may use the
+    Server, on top of that pool's patches.
 
-    An error is downgraded to a warning if it is uncertain that its pool gets the Server, and another such pool has no
-    finding.
+    A problem is only a warning if the Server may never join that pool, and the patches are fine for another pool that
+    it may join.
     """
     results = []
     for pool in pools:

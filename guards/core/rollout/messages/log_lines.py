@@ -14,7 +14,10 @@ Progress estimates assume this maximum, so that they never overstate progress.
 
 
 def lines(verdict: Verdict) -> list[str | Finding]:
-    """Return a verdict's log lines: the counts, the findings and what it waits for. Equal polls give equal lines."""
+    """Return the log lines for one poll's verdict: the machine counts, the findings, and what the step is waiting for.
+
+    Two polls that see the same state give the same lines.
+    """
     waiting = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the final status has its own line
     return [*verdict.counts, *verdict.findings, *waiting]
 
@@ -22,8 +25,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 def progress(poll: Poll) -> tuple[int, int]:
     """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    Normally they count machines. If the Workflow runs separate pods for each machine, done is 0 and total estimates how
-    many of those pods have yet to run.
+    Normally they count machines. They count pods instead if the Workflow starts extra pods to run each machine's hooks
+    and display its progress. Then `done` is 0, and `total` estimates how many of those pods have yet to run.
     """
     through, total = _machines(poll)
     if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):
@@ -34,7 +37,9 @@ def progress(poll: Poll) -> tuple[int, int]:
 
 
 def _machines(poll: Poll) -> tuple[int, int]:
-    """Return the number of up-to-date Ready machines and the total replicas in the run's scopes."""
+    """Return the run's progress as (machines that are up to date and Ready, total replicas), over the pools that it
+    covers.
+    """
     total = sum(pool.replicas for pool in poll.pools)
     through = sum(
         not (machine.outdated or machine.updating) and machine.deleting_since is None and machine.ready is Ready.TRUE

@@ -23,7 +23,7 @@ class Observed:
     created: datetime | None = None
     """The Machine's creation time.
 
-    None unless this is a new Machine that is Ready, and the same holds for the field `ready`.
+    This field and `ready` are set only for a new Machine that is Ready. Otherwise both are None.
     """
     ready: datetime | None = None
 

@@ -79,7 +79,10 @@ def news(poll: Poll, verdict: Verdict, scope: Scope, acts: Iterable[RemediationR
 
 
 def _held(poll: Poll, verdict: Verdict) -> Iterator[Message]:
-    """Yield one notification per deliberate wait. An approval is only requested once the run is suspended."""
+    """Yield one notification for each intentional delay of the rollout, such as a soak time or an approval.
+
+    The notification that asks for an approval is yielded only once the run is suspended.
+    """
     for wait in poll.memory.waits:
         manual = wait.suspends and wait.until is None
         if wait.urgent or (manual and wait != verdict.suspension):
@@ -91,10 +94,10 @@ def _held(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 
 
 def waiting(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[Message]:
-    """Yield urgent notifications if the workers exceed their budget, a wait has lasted too long, or the rollout is
-    paused or stalled.
+    """Yield urgent notifications about a rollout that needs an operator.
 
-    A pause or stall is notified once, and again only after further progress.
+    That is the case if too many workers are down, if the run has waited too long for something such as an approval, or
+    if the rollout is paused or stalled. A pause or stall is notified once, and again only after further progress.
     """
     last, namespace = poll.memory.progress[scope], poll.parameters.cluster_namespace
     if violation := poll.memory.workers_violation:
@@ -115,7 +118,7 @@ def waiting(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[Message]:
 
 
 def _overdue(poll: Poll) -> Iterator[Message]:
-    """Yield a daily notification for each wait that needs an operator."""
+    """Yield a daily reminder for each delay of the rollout that needs an operator's attention."""
     since, days = poll.memory.held_since, held_for(poll) // REMINDER
     for wait in overdue(poll):
         text = f"Held since {since:%Y-%m-%d %H:%M} UTC. {replace(wait, command='').finding}"
@@ -124,10 +127,10 @@ def _overdue(poll: Poll) -> Iterator[Message]:
 
 
 def _way_out(poll: Poll, wait: Wait) -> str:
-    """Return the command that lets an operator skip the delay `wait`.
+    """Return the command with which an operator can make the rollout continue despite the delay `wait`.
 
-    The command opens the gate for the machine whose removal is delayed. If there is no such machine, it deletes the
-    record of the unfinished replacement.
+    If a machine's removal is delayed, this is a `gate open` command for that machine. Otherwise it is a kubectl command
+    that deletes the record of the unfinished replacement.
     """
     held = (m for turn in plan(poll) if wait in turn.waits for removal in turn.removals for m in removal.machines)
     if machine := next(held, None):
@@ -143,9 +146,10 @@ def urgent_message(poll: Poll, key: str, text: str, *commands: str) -> Message:
 
 
 def last_message(parameters: Parameters, result: Result, now: datetime) -> Message:
-    """Return the notification of the run's result.
+    """Return the notification that announces the run's result.
 
-    It has the same deduplication ID whether the last step or the `report` step sends it.
+    Both the last rollout step and the exit handler (`report`) may send it. It has the same ID in both cases, so that
+    duplicates can be dropped.
     """
     if result.exit is Exit.DONE:
         return _message(parameters, now, Event.FINISHED, "", result.sentence)

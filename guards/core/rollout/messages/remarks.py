@@ -1,5 +1,5 @@
-"""Informational findings while a run waits: why something is not a budget violation, and what an
-operator should know.
+"""Informational notes that a run logs during a rollout, such as why a machine that is down does not
+violate the budget.
 """
 
 from collections.abc import Iterator
@@ -31,10 +31,10 @@ def remarks(poll: Poll) -> Iterator[Finding]:
 
 
 def _explained(poll: Poll) -> Iterator[Finding]:
-    """Yield a note that explains why machines that are down do not violate the budget.
+    """Yield a note for each case in which machines are down but do not count against the unavailability budget.
 
-    Rule G3 tolerates one control-plane machine starting while another is being deleted. Rule G4 tolerates machines that
-    cannot be observed because the workload cluster is unreachable.
+    There are two cases. A new control-plane machine is still starting while the next old one is being deleted (rule
+    G3). Or machines cannot be observed, because the workload cluster is unreachable (rule G4).
     """
     for counts in budgets(poll):
         if counts.handover is not None:

@@ -1,6 +1,7 @@
-"""Budget violations (G1, G2, G5): more machines are down than the budget allows.
+"""Detect that more machines are down at once than the unavailability budget allows.
 
-A violation ends the run immediately, with the commands that pause the rollout.
+There are three rules: too many machines are deleting (G1), not Ready (G2), or missing or unavailable (G5). A violation
+ends the run immediately, and the run prints the commands that pause the rollout.
 """
 
 from collections.abc import Iterator
@@ -34,7 +35,10 @@ def control_plane_violations(poll: Poll) -> Iterator[Finding]:
 
 
 def workers_violations(poll: Poll) -> Iterator[Finding]:
-    """Yield the workers' budget violations during a control-plane-only run, which reports them and continues."""
+    """Yield a finding if too many workers are down during a run that covers only the control plane.
+
+    Such a run reports the budget violation, but does not fail because of it.
+    """
     if (counts := other_budget(poll)) and counts.label == Scope.WORKERS:
         pools = (pool for pool in poll.snapshot.pools_of(Scope.WORKERS) if not is_paused(pool))
         ungated = (pool for pool in pools if not poll.parameters.enforce or is_open(poll.snapshot, pool))
@@ -67,8 +71,8 @@ def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
     """Yield the name of each unavailability budget that is exceeded because too many replicas have no available
     machine.
 
-    Replicas that are missing because of scaling or a connectivity outage (rule G4) are not counted. Rule G3 also
-    excludes a new control-plane machine that is still starting while the next old one is deleted.
+    Replicas that are missing because of scaling, or because the workload cluster is unreachable, do not count. Nor does
+    a new control-plane machine that is still starting while the next old one is deleted.
     """
     for counts in filter(None, (*budgets(poll), other_budget(poll))):
         if counts.unexplained_slots > counts.allowed:

@@ -15,9 +15,10 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 
 @dataclass(frozen=True, slots=True)
 class Counts:
-    """The machine counts of one budget at one poll.
+    """The numbers of available, deleting and not Ready machines at one poll, for the machines that share one
+    unavailability budget.
 
-    `label` is a scope, or "cluster" if both scopes share the budget.
+    `label` is "control-plane" or "workers", or "cluster" if all machines share one budget.
     """
 
     label: str
@@ -31,9 +32,9 @@ class Counts:
     """The machines whose Ready condition is not True, including deleting and orphaned ones."""
     deleting: tuple[Machine, ...]
     handover: Machine | None
-    """The new control-plane machine that is still starting while the next old one is already deleting, or None.
+    """The new control-plane machine that is still starting while the next old one is already being deleted, or None.
 
-    Rule G3 tolerates this overlap for a short time.
+    Two machines are then down at once. For a short time, this does not count as a budget violation (rule G3).
     """
     explained_by_outage: tuple[Machine, ...]
     """The machines that were last seen available and are not Ready only because of a connectivity outage (G4)."""
@@ -54,8 +55,8 @@ class Counts:
     def explained(self) -> int:
         """Return how many machines are not Ready for an accepted reason, and so do not count against the budget.
 
-        The reasons are scaling, a connectivity outage (rule G4), and a new control-plane machine that is still starting
-        while the next one is deleted (rule G3).
+        There are three accepted reasons. The pool is scaling. The workload cluster is unreachable (rule G4). Or a new
+        control-plane machine is still starting while the next one is deleted (rule G3).
         """
         return len(self._excused())
 
@@ -63,11 +64,9 @@ class Counts:
     def unexplained_slots(self) -> int:
         """Return how many replicas have no available machine and count against the unavailability budget.
 
-        Replicas that are missing because of scaling or a connectivity outage (rule G4) are not counted. Rule G3 also
-        excludes a new control-plane machine that is still starting while the next old one is deleted.
-
-        A surplus machine that is being deleted does not lower the count, because it was never one of the desired
-        replicas.
+        Replicas that are missing because of scaling, or because the workload cluster is unreachable, do not count. Nor
+        does a new control-plane machine that is still starting while the next old one is deleted. Deleting a surplus
+        machine does not lower the count, because that machine was never one of the desired replicas.
         """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
@@ -135,9 +134,9 @@ def _count(label: str, scopes: tuple[Scope, ...], poll: Poll) -> Counts:
 
 
 def spare(poll: Poll) -> frozenset[str]:
-    """Return the UIDs of workers beyond a rolling pool's `replicas` that have no host or are still starting.
+    """Return the UIDs of the extra workers that have no host yet or are still starting. Empty in watch mode.
 
-    Empty in watch mode.
+    A pool has extra workers if it has more Machines than `replicas` during a rollout.
     """
     return poll.once(_spare) if poll.parameters.enforce else frozenset()
 

@@ -1,4 +1,4 @@
-"""Adjust the snapshot for pools that the run does not roll out.
+"""Remove or flag, in the snapshot, the pools that the run does not roll out.
 
 These are exempt pools and, in enforce mode, worker pools whose strategy is OnDelete or unsupported.
 """
@@ -12,7 +12,12 @@ from guards.shared.canary import pool_key
 
 
 def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return the snapshot adjusted for exempt pools and for OnDelete or unsupported worker strategies. Idempotent."""
+    """Return a snapshot that marks or omits the pools that the run does not roll out.
+
+    An exempt worker pool is omitted, and an exempt control plane is marked as exempt. In enforce mode, the machines of
+    an OnDelete worker pool count as up to date, and a worker pool with an unsupported strategy is marked with the
+    reason. Calling this twice changes nothing more.
+    """
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
             snapshot = _exempt(snapshot, pool)
@@ -22,10 +27,10 @@ def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
 
 
 def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Return the snapshot adjusted for a pool that is exempt from the gate.
+    """Return the snapshot with an exempt pool removed or flagged, so that the gate's rules skip the pool.
 
-    An exempt MachineDeployment is dropped, along with its machines. An exempt control plane stays and is only flagged
-    as exempt, because the workers still wait for it.
+    A MachineDeployment is removed, along with its machines. A control plane stays in the snapshot and is flagged as
+    exempt, because the workers must still wait for it.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
@@ -38,11 +43,11 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
 
 
 def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Return the snapshot, adjusted for a worker pool whose rollout strategy is unsupported or OnDelete.
+    """Return a snapshot that marks a worker pool's rollout strategy as unsupported, or an OnDelete pool as up to date.
 
-    For an unsupported strategy, `wrong_strategy` is set to the reason. The machines of an OnDelete pool are treated as
-    up to date, because an operator replaces them. They still count against the budget, and their replacements are
-    tracked.
+    For an unsupported strategy, the pool's `wrong_strategy` is set to the reason. The machines of an OnDelete pool
+    count as up to date because an operator replaces them, not the run. They still count against the unavailability
+    budget, and their replacements are tracked.
     """
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(each.text for each in strategy_of(pool))
@@ -57,7 +62,10 @@ def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
 
 
 def left_to_delete(snapshot: Snapshot, uid: str = "") -> list[str]:
-    """Describe the outdated machines of OnDelete pools, or of the one with this UID."""
+    """Return one message for each OnDelete pool that has outdated machines, which an operator must delete.
+
+    If `uid` is given, only the pool with that UID is considered.
+    """
     pools = (pool for pool in snapshot.pools if pool.left_to_delete and uid in ("", pool.uid))
     return [f"{pool} is OnDelete and keeps {pool.left_to_delete} outdated until you delete them" for pool in pools]
 

@@ -1,4 +1,7 @@
-"""The effect of hooks on a step: it keeps running while a hook is due, and fails if a hook fails or cannot run."""
+"""Rules for how hooks affect the control-plane or workers step.
+
+The step keeps running while a hook still has to run. It fails if a hook fails or cannot run.
+"""
 
 from collections.abc import Iterator
 
@@ -14,7 +17,7 @@ from guards.shared.hooks import Phase, parse_hooks, pool_name
 
 
 def due_hooks(poll: Poll, step: Scope) -> Iterator[str]:
-    """Yield each machine that is waiting only for its hooks."""
+    """Yield the name of each machine for which the rollout is waiting only until its hooks have run."""
     yield from (each.machine for record in open_replacements(poll) if is_due(poll, record) for each in record.pending)
     for turn in plan(poll):
         for removal in turn.removals:
@@ -30,7 +33,10 @@ def has_failed_hook(poll: Poll) -> bool:
 
 
 def hook_failure(poll: Poll, step: Scope) -> Finding | None:
-    """Return the hook problem that stops the step, or None. The next run starts the hooks again."""
+    """Return a finding if the step must fail because a hook has failed or cannot run. Otherwise return None.
+
+    The next run starts the hooks again.
+    """
     if not poll.parameters.hooks or not poll.parameters.workflow_uid:
         return None
     submit, display = commands.cli(poll, "submit"), poll.memory.workflow.display
@@ -63,9 +69,11 @@ def hook_failure(poll: Poll, step: Scope) -> Finding | None:
 
 
 def _added_since_the_start(poll: Poll) -> Iterator[str]:
-    """Yield the configured hooks for which this Workflow has no template.
+    """Yield the names of the hooks that were added to the config after this Workflow started, so that it has no
+    template for them.
 
-    Large configurations are read from a live ConfigMap, but a Workflow keeps the templates that it started with.
+    This can happen because a large configuration is read from a live ConfigMap, while a Workflow keeps the templates
+    that it started with.
     """
     templates = poll.memory.workflow.display.templates
     for pool in parse_hooks(poll.parameters.hooks).values() if templates else ():

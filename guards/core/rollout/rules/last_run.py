@@ -14,7 +14,7 @@ from guards.shared.text import printable
 
 
 def last_run(poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
-    """Refuse a run if an earlier run failed and the pools' `metadata.generation` values have not changed since.
+    """Refuse a run if an earlier run failed and no pool's spec has changed since, judging by `metadata.generation`.
 
     An operator overrides this with `--acknowledge`.
     """

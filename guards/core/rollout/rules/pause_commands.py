@@ -49,9 +49,10 @@ def _has_active_update(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def is_held(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the gate already blocks the pool's removals.
+    """Return whether the gate already blocks the removal of this pool's machines.
 
-    Pausing such a pool gains nothing, and keeps a removed machine from being replaced.
+    Such a pool should not be paused. A pause would add no protection, and would stop Cluster API from replacing a
+    machine that was already removed.
     """
     return snapshot.gate is not None and not (snapshot.gate.missing or pool.ungated or is_open(snapshot, pool))
 
@@ -80,17 +81,20 @@ def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
 
 
 def _is_parked(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool's own object is paused and the pool has exactly its desired number of machines, so that
-    none will be created.
+    """Return whether the pool is paused and will create no machines.
+
+    That is so if the control-plane or MachineDeployment object itself is paused, and has exactly its desired number of
+    machines.
     """
     living = sum(m.deleting_since is None for m in snapshot.machines_in(pool))
     return str(pool) in pool.paused and living == pool.replicas
 
 
 def _targets(pool: Pool) -> Iterator[str]:
-    """Yield the kubectl targets to pause: the pool first, so that it adds no MachineSet, then its MachineSets.
+    """Yield the kubectl arguments that select the objects to pause: first the pool, then its MachineSets.
 
-    The label selector also matches sets that were created after this poll.
+    The pool comes first so that it creates no further MachineSet. The MachineSets are selected by label, which also
+    matches any that are created after this poll.
     """
     if str(pool) not in pool.paused:
         yield f"{pool.kind.lower()} {pool.name}"

@@ -44,9 +44,10 @@ def strategy(poll: Poll) -> Iterator[Finding]:
 
 
 def control_plane_size(poll: Poll) -> Iterator[Finding]:
-    """Refuse to roll out a control plane that is too small.
+    """Refuse to roll out a control plane that has too few machines.
 
-    A single machine needs a spare, and with two, etcd cannot tolerate a failure.
+    A control plane of one machine cannot be replaced without a spare machine. With two machines, etcd cannot tolerate a
+    failure.
     """
     for pool in poll.pools:
         if pool.scope is Scope.CONTROL_PLANE and is_replacing(poll, pool) and not pool.exempt:
@@ -64,7 +65,9 @@ def supported_versions(poll: Poll) -> Iterator[Finding]:
 
 
 def provider_fits(poll: Poll) -> Iterator[Finding]:
-    """Refuse a run if the control plane does not match `controlPlaneProvider`, or the gate does not cover it."""
+    """Refuse a run if the control plane's provider is not the one set in `controlPlaneProvider`, or if the gate cannot
+    block that control plane's machine removals.
+    """
     snapshot, pools = poll.snapshot, poll.snapshot.pools_of(Scope.CONTROL_PLANE)
     if snapshot.wrong_provider and not pools and poll.parameters.reads(Scope.CONTROL_PLANE):
         yield Finding("provider", snapshot.wrong_provider, f"Cluster {snapshot.cluster.name}")
@@ -74,10 +77,10 @@ def provider_fits(poll: Poll) -> Iterator[Finding]:
 
 
 def remediation_is_supported(poll: Poll) -> Iterator[Finding]:
-    """Refuse `maxRemediations` above 0 for a cluster that does not support remediation.
+    """Refuse the run if `maxRemediations` is above 0 but the cluster does not support remediation.
 
-    The check is skipped if the control plane is not of the configured provider. In that case `maxRemediations` may only
-    be a default from the config file, which should not block a rollout of the workers.
+    The check is skipped if the control plane's provider is not the one in the config file. `maxRemediations` may then
+    just be the default for the configured provider, and a default should not block a rollout of the workers.
     """
     snapshot, asked = poll.snapshot, poll.parameters.max_remediations
     if asked and snapshot.no_remediation and not snapshot.wrong_provider:
@@ -117,9 +120,9 @@ def not_held(poll: Poll) -> Iterator[Finding]:
 
 
 def one_deployment_at_a_time(poll: Poll) -> Iterator[Finding]:
-    """In watch mode, refuse more outdated MachineDeployments than the budget allows.
+    """In watch mode, refuse the run if more than `maxConcurrentUnavailable` MachineDeployments are outdated.
 
-    Cluster API gives each its own budget, so they would roll out in parallel.
+    Cluster API applies `maxUnavailable` to each MachineDeployment separately, so they would all roll out in parallel.
     """
     limit = poll.parameters.max_concurrent_unavailable
     rolling = [pool for pool in _rolling(poll) if pool.scope is Scope.WORKERS]
@@ -203,7 +206,10 @@ CONFIGURATION: tuple[Rule, ...] = (
     health_checks,
     stuck_before_timeout,
 )
-"""The configuration checks, evaluated before a run, at the start of each step and whenever a generation changes."""
+"""The checks of the cluster's configuration.
+
+They are evaluated before a run, at the start of each step, and whenever a pool's `metadata.generation` changes.
+"""
 
 AT_EVERY_POLL: tuple[Rule, ...] = (provider_fits, strategy, one_deployment_at_a_time, one_scope_at_a_time)
 """The configuration checks that are repeated at every poll, not only when a pool's `metadata.generation` changes.
@@ -219,10 +225,10 @@ def configuration(poll: Poll) -> Iterator[Finding]:
 
 
 def budget_left(poll: Poll) -> Iterator[Finding]:
-    """Refuse a run if the budget is already used up by machines that are down and not being replaced.
+    """Refuse to start a run if as many machines as may be unavailable are already down, and are not being replaced.
 
-    This is checked only before a run. If an old machine fails during a run, the budget rule for not Ready machines (G2)
-    applies.
+    This is checked only before a run. An old machine that fails during a run is handled by rule G2, which limits the
+    number of machines that are not Ready.
     """
     if has_repairs(poll):
         return
@@ -240,8 +246,8 @@ def budget_left(poll: Poll) -> Iterator[Finding]:
 def down_by_itself(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
 
-    An outdated machine counts as starting only if it is the newest in its pool: another commit may have changed the
-    spec while it was booting.
+    A starting machine is normally up to date. But a commit can make it outdated while it boots, so the newest machine
+    of a pool can count as starting even if it is outdated.
     """
     if machine.deleting_since is not None or not counts_as_down(machine, poll):
         return False

@@ -1,7 +1,8 @@
 """Decide whether machines are missing because of a scale-up or because a rollout failed.
 
-Preflight asks this when it finds no outdated machine. One poll often cannot tell. Preflight succeeds at once if there
-is evidence of scaling, and otherwise waits for the missing machines.
+The preflight step needs this when it finds no outdated machine. A single poll often cannot distinguish the two cases.
+Preflight therefore succeeds at once only if there is evidence of scaling, and otherwise waits for the missing machines
+to appear.
 """
 
 from guards.core.lease_state import LeaseState
@@ -23,7 +24,7 @@ def is_scaling(poll: Poll, ledger: LeaseState) -> bool:
 def may_be_scaling(poll: Poll, ledger: LeaseState) -> bool:
     """Return whether preflight should keep waiting for pools that have fewer machines than replicas.
 
-    It should while a scale-up could explain the missing machines and no timeout has passed.
+    It waits as long as a scale-up could explain the missing machines, but no longer than the run's progress timeout.
     """
     for scope in poll.scopes:
         short = [pool for pool in poll.snapshot.pools_of(scope) if _shortfall(poll, pool)]

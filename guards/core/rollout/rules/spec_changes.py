@@ -48,9 +48,9 @@ def changed(poll: Poll) -> Iterator[Finding]:
 def supervised(poll: Poll) -> dict[str, int]:
     """Return the latest generation of each pool that this run monitored, by pool UID.
 
-    An empty result means that the next run needs no `--acknowledge`. It is empty if the budget was not violated and the
-    run ends for one of these reasons: the cluster changed mid-run, a hook failed, or a removal is blocked by something
-    that waiting cannot resolve.
+    After a failed run, the next one normally needs `--acknowledge`. An empty result lifts that requirement. It is
+    returned if the run kept within its budget and ends because the cluster changed mid-run, a hook failed, or a removal
+    is blocked by something that waiting cannot resolve.
     """
     final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
     is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))
@@ -58,9 +58,10 @@ def supervised(poll: Poll) -> dict[str, int]:
 
 
 def _ends_a_run(refusal: Finding, poll: Poll) -> bool:
-    """Return whether a configuration problem found after a spec change fails the run.
+    """Return whether a configuration problem that is found after a spec change fails the run.
 
-    A pause does not fail it: the run waits instead. Pausing may be the spec change itself, or may come right after one.
+    A paused pool or Cluster does not fail the run, which waits instead. The spec change may itself be the pause, or an
+    operator may have paused right after it.
     """
     if poll.parameters.enforce and refusal.rule == "hold":
         return False  # it ends the run only after the current machine
@@ -80,7 +81,8 @@ def _of_pool(pool: Pool, pin: Pin) -> Iterator[Finding]:
 def refusal(findings: list[Finding], snapshot: Snapshot) -> Verdict:
     """Return the verdict that fails a run because the Cluster or a pool changed during the rollout.
 
-    If only `replicas` changed, its message suggests starting a new run instead of pausing the rollout.
+    The verdict normally suggests commands that pause the rollout. If only `replicas` changed, it suggests submitting a
+    new run.
     """
     cluster, why = snapshot.cluster, "; ".join(str(finding) for finding in findings)
     if cluster.deleting:

@@ -88,7 +88,11 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
 
 
 def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
-    """Yield a finding if a control plane is too small: one machine needs a spare, and two tolerate no etcd failure."""
+    """Yield a finding if the control plane has fewer than three machines.
+
+    A single machine cannot be replaced without a spare server. With two, etcd tolerates no failure, so two are accepted
+    only if `allow_two` is set.
+    """
     what = f"replicas is {pool.replicas}"
     if pool.replicas < 2:
         never = (

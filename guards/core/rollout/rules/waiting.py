@@ -32,15 +32,16 @@ from guards.shared.naming import PATIENCE
 SHORTEST_SUSPENSION = timedelta(minutes=1)
 """The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
 MOST_SUSPENSIONS = 50
-"""The maximum number of times that a run is suspended. After that, its pod keeps running through timed waits.
+"""The maximum number of times that one run is suspended.
 
-Each suspension nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
+After that, the run waits out delays such as a soak time in a running pod. The limit exists because each suspension
+nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
 LONGEST_RECHECK = timedelta(hours=12)
-"""The upper limit on how long a run stays suspended before it evaluates a failing health check again.
+"""The longest time that a run stays suspended before it evaluates a failing health check again.
 
-Up to this limit, each suspension lasts a quarter of the time that the run has already waited. Meanwhile another cluster
-can use the run's `maxConcurrentClusters` slot.
+Up to this limit, each suspension lasts a quarter of the time that the run has already waited. A suspended run does not
+count towards `maxConcurrentClusters`, so another cluster can roll out meanwhile.
 """
 
 
@@ -54,7 +55,9 @@ def unclosed(poll: Poll, step: Scope) -> list[Replacement]:
 
 
 def closing_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
-    """Return the hook, soak and health check waits that remain after the step's last machine has been replaced."""
+    """Return the hooks, soak times and health checks that the control-plane or workers step still waits for after it
+    has replaced its last machine.
+    """
     if unfinished(poll.snapshot, poll.up_to(step)):
         return ()
     return tuple(dict.fromkeys(wait for each in unclosed(poll, step) for wait in waits_to_close(poll, each)))
@@ -84,8 +87,8 @@ def _first_in_line(poll: Poll, step: Scope) -> Turn | None:
 def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
     """Return whether the pool has all its machines, and all of them are stable.
 
-    The machines in `held` (by UID) are ignored: they are unavailable and waiting to be removed. So are surplus workers
-    that have not come up, and workers that cannot be created until the control plane is upgraded.
+    Three kinds of machines are ignored: unavailable ones that are waiting to be removed (their UIDs are in `held`),
+    surplus workers that have not come up, and workers that cannot be created until the control plane is upgraded.
     """
     down = {m.uid for m in poll.snapshot.machines_in(pool) if not is_stable(m, poll)}
     complete = remaining(poll, pool) + blocked_replicas(poll, pool) + len(down & held) >= pool.replicas
@@ -93,10 +96,11 @@ def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
 
 
 def suspension(poll: Poll, step: Scope) -> Wait | None:
-    """Return the delay, such as a pending approval, for which the run should be suspended now. None if it should keep
+    """Return the reason to suspend the run's Workflow now, such as a pending approval. None if the run should keep
     running.
 
-    A run is never suspended while a permit is usable, because no pod would supervise the removal.
+    The run is never suspended while a controller could still use a permit. A machine could otherwise be removed while
+    no pod is watching.
     """
     found, memory = only_waits(poll, step), poll.memory
     if not found or counted(poll) or not (poll.parameters.workflow_uid and memory.workflow.can_suspend):
@@ -118,10 +122,11 @@ def suspension(poll: Poll, step: Scope) -> Wait | None:
 
 
 def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
-    """Return a Wait that suspends the run if it has been blocked for a long time. Otherwise return None.
+    """Return a reason to suspend the run if it has been blocked for a long time, or None otherwise.
 
     Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run counts as
-    blocked while a check or precondition fails, or while a soak or `stableFor` period keeps restarting.
+    blocked while a health check or precondition fails. It also does while a soak time, or the time for which a check
+    must pass (`stableFor`), keeps restarting.
     """
     found = only_waits(poll, step)
     failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(poll, found)]), None)

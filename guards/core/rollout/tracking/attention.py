@@ -1,4 +1,6 @@
-"""Track the waits that may need an operator: how long they have lasted, and when to page about them."""
+"""Track how long a run has waited for something that may need an operator, such as an approval or a failing health
+check, and decide when to alert.
+"""
 
 from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
@@ -26,9 +28,11 @@ def may_need_a_person(wait: Wait) -> bool:
 
 
 def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
-    """Return when the run began to wait for something that may need an operator, or None if it is not waiting.
+    """Return when the run began to wait for something that may need an operator, such as a failing health check. None
+    if there is no such wait.
 
-    The time is not reset if a check passes briefly or a machine flaps. The caller stores it in `RunState.held_since`.
+    The time is not reset if a check passes briefly or a machine flaps. The caller keeps it for the next poll in
+    `RunState.held_since`.
     """
     waits, since = tuple(waits), poll.memory.held_since
     if any(_was_approved(poll, each) for each in poll.memory.waits):
@@ -40,10 +44,10 @@ def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime |
 
 
 def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
-    """Return the time at which the health checks are expected to have passed for their `stableFor` period.
+    """Estimate when the health checks will have been passing for their whole `stableFor` period.
 
-    The result is stored in `RunState.stable_at`. The first estimate is kept, even if an unavailable machine temporarily
-    blocks the rollout instead of a check.
+    The result is stored in `RunState.stable_at`. Later polls keep the first estimate, even while the rollout is briefly
+    waiting for an unavailable machine and not for a check.
     """
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None
@@ -52,7 +56,10 @@ def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime 
 
 
 def restarted(poll: Poll, waits: Iterable[Wait]) -> list[Wait]:
-    """Return the soak and `stableFor` waits that end later than expected because their timer was reset."""
+    """Return the waits that will end later than expected because their timer was reset.
+
+    This concerns soak times, and the `stableFor` period for which a health check must keep passing.
+    """
     due = poll.memory.stable_at
 
     def is_late(wait: Wait) -> bool:

@@ -1,6 +1,7 @@
-"""Detect jumps of the API server's clock. `guards.core.poll.age` computes the ages of its timestamps.
+"""Detect jumps of the API server's clock.
 
-Durations between polls use the pod's monotonic clock and are unaffected.
+A jump distorts the age of the server's timestamps, so `guards.core.poll.age` never returns more than the time since the
+last jump. Durations between polls use the pod's monotonic clock and are unaffected.
 """
 
 from dataclasses import replace
@@ -10,10 +11,16 @@ from guards.core.poll import Poll
 from guards.core.run_state import RunState, longer
 
 LARGEST_SKEW = timedelta(seconds=30)
-"""The largest change in clock offset that is not a jump. Beyond it, the clock was set or another server responded."""
+"""How much the offset between the API server's clock and the pod's may change between polls.
+
+A larger change counts as a clock jump: the server's clock was set, or a different API server responded.
+"""
 CALM_LOOKS = 3
 CALM_PERIOD = timedelta(seconds=60)
-"""The API server's clock counts as stable again after this long, and CALM_LOOKS polls, without a jump."""
+"""How long the API server's clock must go without a jump to count as stable again.
+
+This period must also include at least CALM_LOOKS polls.
+"""
 JUMPING_LIMIT = timedelta(minutes=10)
 
 

@@ -1,11 +1,11 @@
 """Fall back on each machine's last known state while its status is stale or the workload cluster is unreachable.
 
-The fallback applies in two cases. A machine with a stale status keeps its last Ready value for up to a minute
-(`counts_as_ready`). During a workload API outage, a machine that was last seen available does not count as down
-(`explained_by_outage`).
+A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`). During a workload API
+outage, a machine that was last seen available does not count as down (`explained_by_outage`).
 
-Only the budget rules G2 and G5 use the fallback, because they would end the run. Decisions on completion, convergence
-and remediation use only the current poll (`is_ready`, `is_available`).
+Only the rules that fail a run when too many machines are down (G2 and G5) use this fallback. Whether a rollout is
+complete, a cluster is up to date, or a machine needs remediation is decided from the current poll alone (`is_ready`,
+`is_available`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,7 +17,10 @@ from guards.core.poll import Poll, is_available, is_hidden, is_ready, is_young, 
 from guards.core.run_state import RunState, longer
 
 KEPT_LIMIT = timedelta(seconds=60)
-"""How long a machine with a stale status keeps its last known Ready value. After that, it counts as not Ready."""
+"""How long a machine keeps its last known Ready value once its Ready condition is out of date.
+
+After that, the machine counts as not Ready.
+"""
 SIGHT_PERIOD = timedelta(seconds=60)
 """How long the workload cluster must be reachable again before an outage counts as over.
 
@@ -28,10 +31,10 @@ OUTAGE_LIMIT = timedelta(minutes=10)
 
 
 def counts_as_ready(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is Ready, or was Ready before its status went stale at most KEPT_LIMIT ago.
+    """Return whether the machine counts as Ready for the unavailability budget (rules G2 and G5 only).
 
-    Only the budget rules G2 and G5 use this. A machine counts as not Ready as soon as it is annotated for an in-place
-    update, before its Ready condition changes.
+    A machine whose status has gone stale keeps its last Ready value for one minute (KEPT_LIMIT). A machine counts as
+    not Ready as soon as it is annotated for an in-place update, even before its Ready condition changes.
     """
     if machine.updating:
         return False
@@ -43,28 +46,29 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
-    """Return whether a machine with a stale status counts as Ready when this pod has never seen its current status.
+    """Return whether a machine counts as Ready if its status was already stale when this pod first saw it.
 
-    It does if the stale status is Ready, or if an earlier pod last saw it available. The second case does not apply
-    during an API outage, which rule G4 handles separately.
+    It counts as Ready if the stale status says so, or if an earlier pod of the run last saw it available. What the
+    earlier pod saw is ignored while the workload cluster is unreachable, because rule G4 handles that case.
     """
     remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
     return machine.ready is Ready.TRUE or remembered
 
 
 def counts_as_available(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is available. If its status is stale, use the last known state.
+    """Return whether the machine is available, using its last known state if its status is stale.
 
-    Only for rule G5, which limits the number of missing or unavailable replicas.
+    Use this only to count the missing or unavailable replicas against the budget (rule G5).
     """
     return counts_as_ready(machine, poll) and may_serve(machine)
 
 
 def explained_by_outage(machine: Machine, memory: RunState) -> bool:
-    """Return whether the machine is not Ready only because the workload cluster is unreachable (rule G4).
+    """Return whether the machine appears not Ready only because the workload cluster is unreachable (rule G4).
 
-    Use this only to keep such a machine from counting as down in the budget rules G2 and G5. The result is False once
-    the machine's status is up to date, and for a machine created after the cluster was last seen reachable.
+    The only purpose is to keep such a machine from counting against the unavailability budget (rules G2 and G5). The
+    result is False once the machine's status is up to date. It is also False for a machine that was created after the
+    cluster was last seen reachable.
     """
     if memory.outage_since is None or not may_serve(machine):
         return False
@@ -76,10 +80,11 @@ def explained_by_outage(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_handed_over(machine: Machine, memory: RunState) -> bool:
-    """Return whether this control-plane machine was tolerated as still starting before the outage, and its status has
-    not been updated since.
+    """Return whether this is a new control-plane machine that was still starting when the workload cluster became
+    unreachable.
 
-    Rule G3 tolerates one new machine that is not Ready yet while the next old machine is being deleted.
+    Its status must not have been updated since. This applies only to the one new machine that may be not Ready while
+    the next old machine is being deleted (rule G3).
     """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
@@ -90,9 +95,9 @@ def _was_handed_over(machine: Machine, memory: RunState) -> bool:
 
 
 def counts_as_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is not Ready for a reason other than an outage.
+    """Return whether the machine is not Ready, unless an outage of the workload cluster's API explains that status.
 
-    Used by rules that end or refuse a run.
+    The rules that fail a run or refuse to start one use this test.
     """
     return not counts_as_ready(machine, poll) and not explained_by_outage(machine, poll.memory)
 
@@ -109,11 +114,11 @@ def _was_available(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_starting(machine: Machine, memory: RunState) -> bool:
-    """Return whether a workload API outage is just ending, and this new machine was still starting when the outage
-    began.
+    """Return whether this new machine was still starting when a workload API outage began. True only while that outage
+    is ending.
 
-    The machine may have become Ready without its status showing that yet. Cluster API may then already be replacing the
-    next machine.
+    The machine may have become Ready during the outage, although its status does not show that yet. If so, Cluster API
+    may already be replacing the next machine.
     """
     way = memory.milestones.get(machine.uid)
     known = memory.good_at is not None and machine.created_at <= memory.good_at
@@ -142,9 +147,9 @@ def note_stale(poll: Poll) -> RunState:
 
 
 def note_outage(poll: Poll) -> RunState:
-    """Return the run state with the start or end of a workload cluster outage recorded.
+    """Return the run state, updated with the start or end of a workload cluster outage.
 
-    An outage ends only once the cluster has been reachable for SIGHT_PERIOD without interruption.
+    An outage ends only once the cluster has been reachable without interruption for a minute (`SIGHT_PERIOD`).
     """
     memory, now = poll.memory, poll.now
     if is_unreachable(poll.snapshot):
@@ -157,7 +162,10 @@ def note_outage(poll: Poll) -> RunState:
 
 
 def note_seen(poll: Poll) -> RunState:
-    """Record each machine's last known readiness and availability. Runs after `note_outage`."""
+    """Return the run state, updated with each machine's last known readiness and availability.
+
+    Call this after `note_outage`, which records whether the workload cluster is reachable.
+    """
     memory, rest = poll.memory, others(poll.snapshot)
     ours = [m for m in rest if poll.parameters.covers(m.scope) or poll.snapshot.pools_of(m.scope)]
     return replace(
@@ -187,7 +195,7 @@ def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]
 
 
 def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
-    """Return whether a new machine with a Node may have become Ready unobserved, while the run had no pod polling.
+    """Return whether a new machine that has a Node may have become Ready while no pod of the run was watching.
 
     This can be true only at the first poll after a step's pod starts.
     """

@@ -18,33 +18,33 @@ class Sustained:
     name: str
     """The name of this condition. The run state uses it as the key when it records how long the condition has held."""
     seen: Callable[[Poll], Iterator[str]]
-    """A function that tests whether this condition is true at one poll.
+    """A function that tests the tracked condition, such as "the rollout is complete", at one poll.
 
-    It yields the name of each unavailability budget or scope in which the condition is true.
+    It yields where the condition is true: the name of an unavailability budget, `control-plane` or `workers`.
     """
     looks: int
     period: timedelta
     in_every_step: bool = False
-    """Whether an unconfirmed condition shortens the poll interval of both the control-plane step and the workers step.
+    """Whether both the control-plane step and the workers step poll faster while this condition is true but has not yet
+    lasted long enough to count.
 
-    If False, it does so only in the step whose machines the condition concerns.
+    If False, only the step for the affected machines polls faster.
     """
 
     def since(self, poll: Poll, of: str, period: timedelta | None = None) -> datetime | None:
-        """Return the time since which this condition has held, or None if it has not held for long enough yet.
+        """Return the time at which this condition became true, or None if it has not been true for long enough yet.
 
-        The condition is tracked separately for each unavailability budget or scope, and `of` names the one to look up.
-        `period` overrides how long the condition must hold.
+        `of` names the group of machines to look up, such as the control plane or the workers, because each group is
+        tracked separately. `period` overrides how long the condition must be true.
         """
         streak = poll.memory.sustained.get((self.name, of))
         return streak.since if streak and streak.lasted(poll.now, self.looks, period or self.period) else None
 
     def is_awaited(self, poll: Poll, scope: Scope) -> bool:
-        """Return whether this condition, such as a budget violation, is true now but has not yet lasted long enough to
-        count.
+        """Return whether this condition, such as a budget violation, is true now but not confirmed yet.
 
-        It must last for a minimum number of polls and a minimum time. Only `scope` (control plane or workers) is
-        considered, unless `in_every_step` is set.
+        It is confirmed once it has lasted for a minimum number of polls and a minimum time. Only the control plane or
+        only the workers are considered, as given by `scope`. If `in_every_step` is set, both are.
         """
         begun = [of for name, of in poll.memory.sustained if name == self.name and (self.in_every_step or of == scope)]
         return any(self.since(poll, of) is None for of in begun)

@@ -1,8 +1,8 @@
-"""Track handovers (rule G3): a new control-plane machine is still starting while the next one is deleting.
+"""Track the overlap in which a new control-plane machine is still starting while the next old one is being deleted.
 
-The provider deletes the next machine once the new one has a Node and an etcd member, without waiting for Ready, so this
-overlap is normal for a limited time. The pair is recorded when it is first seen, and later commits or reverts do not
-affect it.
+The provider deletes the next machine once the new one has a Node and an etcd member, without waiting for Ready. So this
+overlap, called a handover, is tolerated for a limited time (rule G3). The two machines are recorded when the overlap is
+first seen, and later commits or reverts do not change that record.
 """
 
 from dataclasses import replace
@@ -16,10 +16,11 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Return the run state, noting whether one control-plane machine is still starting while the next is already being
+    """Return the run state, updated if one control-plane machine is still starting while the next is already being
     deleted.
 
-    The two machines are recorded for as long as this overlap lasts. Call this after `note_seen`.
+    The state records these two machines for as long as that lasts, so that rule G3 can tolerate both being down. Call
+    this after `note_seen`.
     """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.memory
@@ -39,10 +40,10 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def _missed(poll: Poll) -> Handover | None:
-    """Return the overlap of a starting and a deleting control-plane machine that an outage kept the run from seeing.
+    """Infer that, during an outage, the provider began to delete a control-plane machine while a new one was starting.
 
-    Such an overlap is inferred if the new machine has a Node and the provider has moved on to the next machine.
-    Otherwise return None.
+    The run could not observe this overlap. It is assumed if the new machine has a Node and the provider has moved on to
+    the next machine. Return the overlap, or None if there was none.
     """
     machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
@@ -93,10 +94,13 @@ def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
 
 
 def _may_begin(starting: Machine, poll: Poll) -> bool:
-    """Return whether this not-Ready control-plane machine is a new one that is still starting, which rule G3 tolerates.
+    """Return whether this not-Ready control-plane machine is new and still starting. Rule G3 lets it overlap with a
+    deletion.
 
-    It must have been created recently or during this run, because an older machine may have been Ready before. It must
-    also be up to date, unless it is the newest machine, which a later commit may have made outdated.
+    New means created recently or during this run. An older machine may have been Ready before and then failed.
+
+    The machine must also match the current spec. Only the newest machine need not, because a commit may have changed
+    the spec since it was created.
     """
     living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
@@ -119,9 +123,9 @@ def _is_starting(machine: Machine, memory: RunState) -> bool:
 
 
 def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether to keep tracking an overlap of two control-plane machines, one starting and one deleting.
+    """Return whether an overlap of a starting and a deleting control-plane machine may still be going on.
 
-    Tracking continues while the deleting machine exists. It also continues during an API outage, when its state is
-    unknown.
+    That is so while the deleting machine exists. It is also assumed during an outage of the workload cluster's API,
+    when the machines' state is unknown.
     """
     return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -1,4 +1,6 @@
-"""Track each machine's lifecycle milestones, and when each scope last made progress."""
+"""Track how far each machine has come (for example created, Ready or deleting), and when the control plane and the
+workers each last made progress.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -49,10 +51,11 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
 
 
 def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
-    """Return a predicate for whether a machine's milestone, such as getting a Node, counts as rollout progress.
+    """Return a function that tests whether a step in a machine's lifecycle, such as getting a Node, counts as rollout
+    progress.
 
-    A milestone does not count if the same replica is being replaced over and over, or if an autoscaler is adding the
-    machine to another pool. Otherwise a stalled rollout would never time out.
+    It does not count if the same replica is being replaced over and over, or if an autoscaler is adding the machine to
+    another pool. If these counted, a stalled rollout would never time out.
     """
     pools = poll.snapshot.pools_of(scope)
     losses = {pool.name: lost(poll, pool) for pool in pools}
@@ -62,10 +65,13 @@ def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
 
 
 def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
-    """Describe the lifecycle stages that the scope's machines reached since the previous poll. Empty if none.
+    """Describe the lifecycle stages, such as Ready, that the control-plane or worker machines reached since the last
+    poll.
 
-    Each stage is reported once, even if the machine flaps. At the first poll after a pod restart, a Ready machine with
-    no stored stage is skipped. It may have been Ready before, because `lasting_part` does not store Ready machines.
+    Empty if there are none. Each stage is reported once, even if the machine flaps.
+
+    The stages of Ready machines are not saved across a pod restart. So the first poll after a restart skips a Ready
+    machine with no saved stage, because it may have been Ready already.
     """
     before, resumed = poll.memory.milestones, poll.memory.looked_at is None
     if after == before:

@@ -10,11 +10,10 @@ from guards.parameters import Scope
 
 
 def pin(pool: Pool) -> Pin:
-    """Return a `Pin` with the pool's properties that must not change during a run: its generation, replicas and
+    """Return a record of the pool's properties that must not change during a run: its generation, replicas and
     strategy.
 
-    The other fields of the `Pin` keep their defaults. These describe a pool that is rolling out and has no unfinished
-    scale-up.
+    The record's other fields keep their defaults, which assume that the pool is rolling out and is not scaling up.
     """
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
 
@@ -26,17 +25,20 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
 
 
 def is_bystander(poll: Poll, known: Pin) -> bool:
-    """Return whether the pool is uninvolved in the rollout, so that its replicas or strategy may change during the run.
+    """Return whether the pool takes no part in the rollout. Such a pool may change its replicas or strategy during the
+    run.
 
-    A pool is uninvolved if it has had no machines to replace. The control plane is uninvolved only if, in addition,
-    another pool is rolling out.
+    A worker pool qualifies if it has had no machines to replace. The control plane qualifies if it has had none and a
+    worker pool has had some.
     """
     return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.memory.pinned.values()))
 
 
 def filled(known: Pin) -> int:
-    """Return the pool's desired replica count, minus the replicas that a scale-up added and that have not had a Ready
-    machine yet.
+    """Return the pool's replica count without the part of a scale-up that is still unfinished.
+
+    For example, after scaling from 3 to 5 the result is 3. It grows by one when an added replica first has a Ready
+    machine.
     """
     return known.replicas - known.unfilled
 
@@ -44,8 +46,8 @@ def filled(known: Pin) -> int:
 def note_pins(poll: Poll) -> RunState:
     """Return the run state with each pool's generation, replicas and strategy recorded.
 
-    A pool's record is created when the pool is first seen, and updated at later polls. Call this after
-    `note_milestones`, which records each machine's lifecycle stage.
+    The values are recorded when a pool is first seen. Later polls update the record, for example with how many replicas
+    have had a Ready machine. Call this after `note_milestones`, which records whether each machine has been Ready.
     """
     known = poll.memory.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
@@ -62,8 +64,8 @@ def note_pins(poll: Poll) -> RunState:
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
     """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
-    If machines are missing, one poll cannot tell whether the pool is scaling up or replacing them. A scale-up is
-    assumed only if the run was not started for this pool.
+    If the pool has fewer machines than replicas, it may be scaling up or in the middle of a replacement. Both look the
+    same at first. The run assumes a scale-up only if it was not started to roll out this pool.
     """
     first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")

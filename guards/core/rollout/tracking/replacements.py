@@ -36,7 +36,7 @@ def _is_starting(machine: Machine, poll: Poll) -> bool:
 def _replaced(pool: Pool, poll: Poll) -> int:
     """Count the pool's machines that this run has seen replaced.
 
-    New Ready machines that make the pool larger than it was at first are a scale-up, and do not count.
+    A new Ready machine counts only if it takes the place of an old one. Machines added by a scale-up do not count.
     """
     living = [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
     new = [m for m in living if is_new(m, poll)]

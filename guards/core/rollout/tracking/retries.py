@@ -7,16 +7,18 @@ from guards.core.poll import Poll
 from guards.core.run_state import Attempts, Milestone, Rank, RunState
 
 RETRIES = 1
-"""How many new machines in a row may disappear from a pool, for example because someone deletes them.
+"""How many new machines in a row a pool may lose, for example because someone deletes them, while still making
+progress.
 
-After that, the creation of yet another machine no longer counts as progress.
+If it loses more, it is considered stuck in a loop, and creating another machine does not count as progress.
 """
 
 
 def note_attempts(poll: Poll) -> RunState:
     """Count the machines that each pool has created since its rollout last advanced, to detect a replacement loop.
 
-    Runs before `note_milestones`, which records new machines.
+    This must run before `note_milestones`. That function records every machine as seen, after which none would look
+    new.
     """
     return replace(poll.memory, attempts={pool.uid: _attempts(poll, pool) for pool in poll.snapshot.pools})
 
@@ -31,9 +33,11 @@ def lost(poll: Poll, pool: Pool) -> int:
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether so many new machines have failed in a row that reaching `milestone` no longer counts as progress.
+    """Return whether so many new machines have failed in a row that another machine's startup no longer counts as
+    progress.
 
-    The limit is RETRIES failed machines, or one more if the milestone is Ready.
+    `milestone` is the lifecycle stage that this machine has reached, such as having a Node. RETRIES failed machines are
+    tolerated, or one more if that stage is Ready.
     """
     return lost_machines > RETRIES + (milestone.rank is Rank.READY)
 

@@ -14,9 +14,10 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 
 
 def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
-    """Return the rollout's last progress if the rollout has stalled, otherwise None.
+    """If the rollout has stalled, return the last progress that it made. Otherwise return None.
 
-    It has stalled if nothing has happened for `stuckAfter`, and it is not in an expected wait.
+    A rollout has stalled if it has made no progress for the configured time `stuckAfter`. It has not stalled while it
+    waits on purpose, or while a controller may still retry a removal after its back-off.
     """
     limit, last = poll.parameters.stuck_after, poll.memory.progress[scope]
     if poll.now - last.at < limit or may_still_retry(poll) or poll.memory.waiting_since:
@@ -29,9 +30,10 @@ def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
 
 
 def timeout(poll: Poll, scope: Scope) -> tuple[Progress, timedelta]:
-    """Return the rollout's latest progress, and how long after it the step times out.
+    """Return the rollout's most recent progress, and how long the step may go without further progress.
 
-    Progress counts if it was made in `scope` (control plane or workers), or in a scope that `scope` waits for.
+    `scope` is the control plane or the workers. Progress in the other one counts too if `scope` has to wait for it. For
+    example, the workers wait for the control plane.
     """
     pools = (pool for each in awaited(poll, scope) for pool in poll.snapshot.pools_of(each))
     settles = max((_settle_time(poll, pool) for pool in pools), default=timedelta(0))
@@ -58,10 +60,12 @@ def _last_progress(poll: Poll, scope: Scope) -> Progress:
 
 
 def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scopes (control plane, workers) that `scope` may have to wait for, including itself.
+    """Return the scopes (control plane, workers) whose progress the rollout of `scope` depends on, including `scope`
+    itself.
 
-    Workers always wait for the control plane. The control plane waits for workers only in enforce mode, if both share a
-    budget or a worker is still being replaced. A scope is included even if the run does not roll it out.
+    Workers always depend on the control plane. The control plane depends on workers only in enforce mode, and only if
+    they share an unavailability budget or a worker is still being replaced. The result may include a scope that this
+    run does not roll out.
     """
     shared = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
     replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(poll))
@@ -71,7 +75,8 @@ def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
 def _settling(poll: Poll, scopes: tuple[Scope, ...]) -> Iterator[timedelta]:
     """Yield each pool's delay between a machine being Ready and counting as available, such as `minReadySeconds`.
 
-    A pool is included only if that delay is still running for one of its machines, or ended less than `stuckAfter` ago.
+    The caller waits that much longer before it reports the rollout as stalled. A pool is included only if the delay is
+    still running for one of its machines, or ended recently (within the `stuckAfter` duration).
     """
     for pool in (pool for scope in scopes for pool in poll.snapshot.pools_of(scope)):
         wait = _settle_time(poll, pool)

@@ -37,9 +37,11 @@ def _median(durations: Iterable[timedelta]) -> timedelta | None:
 
 
 def learnt(known: Mapping[str, Pace], poll: Poll) -> dict[str, Pace]:
-    """Return the `known` replacement durations, updated for each pool whose rollout this run saw finish.
+    """Return each pool's typical time to replace a machine: the values in `known`, updated with this run's
+    measurements.
 
-    An aborted rollout is not representative.
+    A pool is updated only if its rollout has finished, because the timings of an aborted rollout are not
+    representative.
     """
     began = poll.memory.started_at + poll.snapshot.server_ahead
     paces = dict(known)

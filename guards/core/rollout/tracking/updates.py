@@ -16,16 +16,17 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 TRANSITIONS = 4
-"""How many starts and ends of in-place updates count as progress while a pool gets no closer to completion.
+"""How many starts and ends of in-place updates may restart the progress timeout while a pool gets no closer to
+completion.
 
-After these two full updates, further ones no longer restart the progress timeout.
+Four of them make two full updates. Any further ones do not count as progress.
 """
 
 
 def note_updates(poll: Poll) -> RunState:
-    """Return the run state with the start or end of each in-place update recorded as progress.
+    """Return the run state, updated so that each start or end of an in-place update counts as rollout progress.
 
-    This must run after `note_replacements`.
+    Call this after `note_replacements`, which records the machines that were already starting when the run began.
     """
     memory, began = poll.memory, poll.memory.started_at + poll.snapshot.server_ahead
     known = memory.update_seen_at or began
@@ -90,7 +91,8 @@ def update_warnings(poll: Poll) -> Iterator[Finding]:
 def _updates_in_place(pool: Pool, poll: Poll) -> bool:
     """Return whether the pool updates its machines in place.
 
-    For a MachineDeployment this is known in advance. For a control plane it is known only once the first update starts.
+    For a MachineDeployment, its MachineSets show this before any update starts. For a control plane, it is known only
+    once the first update starts.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.scope in poll.memory.updated

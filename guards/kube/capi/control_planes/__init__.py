@@ -1,4 +1,4 @@
 """Adapters for the supported control-plane kinds, one per kind and API version.
 
-The manifest generator imports them, so none may import guards.core.
+Adapters must not import guards.core, because the code that generates the manifests imports them.
 """

@@ -24,19 +24,21 @@ class AnnotationGate:
     """
 
     releases: tuple[Release, Release]
-    """The provider releases known to set the etcd-leaving annotation before any other step of a removal.
+    """The range of provider releases that this kind of gate is known to work with. It includes the first release and
+    excludes the second.
 
-    The range includes the first release and excludes the second.
+    These releases begin every removal by setting the `etcd-leaving` annotation on the Machine, which is the write that
+    the gate rejects.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteGate:
-    """Settings for a control-plane provider that starts a machine's removal by deleting the Machine. The gate rejects
-    that DELETE until there is a permit.
+    """Describes how to gate a control-plane provider that deletes the Machine as the first step of removing it.
 
-    Such a provider removes the etcd member afterwards, in a pre-terminate hook. Never use this class for a provider
-    that removes the member first: a rejected DELETE would leave the machine outside etcd.
+    The admission policy rejects that DELETE until there is a permit. Such a provider removes the etcd member
+    afterwards, in a pre-terminate hook. Never use this class for a provider that removes the etcd member first: a
+    rejected DELETE would leave the machine outside etcd.
     """
 
     hook: str
@@ -47,9 +49,9 @@ class DeleteGate:
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The facts that can be read from a control-plane object alone.
+    """The values parsed from a control-plane object, such as its version and etcd health, without reading its Machines.
 
-    The raw machine configuration is not kept, because it may contain secrets.
+    The machine configuration itself is not kept, because it may contain secrets.
     """
 
     version: str
@@ -58,9 +60,9 @@ class State:
     etcd_healthy: bool = False
     held_up: tuple[str, ...] = ()
     blocked: str = ""
-    """The reason that the control-plane provider gives for being unable to create or remove a Machine. Empty if none.
+    """The reason that the control-plane provider gives for being unable to create or remove a Machine.
 
-    This field, `etcd_healthy` and `held_up` mean the same as in guards.core.model.Pool.
+    Empty if it gives none.
     """
     config: Fingerprints | None = None
     """The bootstrap configuration that the control plane's Machines should have, as field hashes.
@@ -121,17 +123,17 @@ class ControlPlane:
     paused: str = ""
     """The paused object as `Kind name`: the control plane or its Cluster. Empty if neither is paused."""
     events: Mapping[str, MachineEvent] | None = None
-    """The Kubernetes event in which the provider explains why a Machine is waiting, by Machine name.
+    """For each Machine, by name, the Kubernetes Event in which the provider explains why that Machine is waiting.
 
-    `Adapter.explaining_event` selects it. None if events cannot be read.
+    None if Events cannot be read. `Adapter.explaining_event` determines which Event is used.
     """
 
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """An adapter's prediction of which Machines the control-plane provider will replace, and in which order.
+    """A prediction of which Machines the control-plane provider will replace, and in which order.
 
-    The fields after `notes` are documented in guards.core.model.Pool.
+    Fields without a docstring here are documented in `guards.core.model.Pool`.
     """
 
     outdated: Mapping[str, tuple[str, ...]]
@@ -182,16 +184,23 @@ class Adapter(ABC):
     image: str
     """The name of the provider's controller image, without registry, path and tag."""
     gate: AnnotationGate | DeleteGate | None
-    """The write that the admission policy rejects to stop this provider from removing a Machine.
+    """The kind of API request with which this provider starts to remove a Machine, and which the admission policy
+    blocks.
 
-    It is either setting the etcd-leaving annotation or deleting the Machine. None if the policy cannot stop removals.
+    The request either sets the etcd-leaving annotation or deletes the Machine. None if the policy cannot stop this
+    provider's removals.
     """
     remediable: bool
-    """Whether runs may reboot and delete the Cluster's machines, which needs the Talos API."""
+    """Whether a run may remediate this provider's stuck machines, by rebooting or deleting them.
+
+    Remediation works only for machines that have the Talos API.
+    """
     remediates_itself: bool = False
     """Whether the provider deletes Machines that fail a MachineHealthCheck. The gate admits those deletes."""
     event: str
-    """The prefix of this kind's event names in the EventSource."""
+    """The prefix of the names under which the Argo Events EventSource publishes changes to control
+    planes of this kind.
+    """
     labelled: bool = True
     """True if the Argo Events Sensor reads the Cluster's name from the control plane's cluster-name label.
 

@@ -1,4 +1,4 @@
-"""KubeadmControlPlane (KCP), Cluster API 1.9 and later.
+"""The adapter for KubeadmControlPlane (KCP), for Cluster API 1.9 and later.
 
 Sources: controlplane/kubeadm in Cluster API 1.14 (scale.go, preflight.go, control_plane.go), and util/failuredomains.
 """
@@ -128,10 +128,12 @@ def _eligible(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) ->
 
 
 def _in_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
-    """Return the oldest eligible machine in the failure domain that KubeadmControlPlane (KCP) shrinks next.
+    """Return the oldest eligible machine in the failure domain from which KubeadmControlPlane (KCP) removes a machine
+    next.
 
-    If domains tie, pick the one listed last. KCP breaks ties by Go's map order, anew at each reconcile. It picks the
-    last domain most often, but any can win, so it uses a permit for this machine after a few retries.
+    If several domains tie, choose the one listed last. KCP itself breaks a tie by Go's random map order at each
+    reconcile, and picks the last domain most often. If it picks another domain, it retries, and so reaches the
+    permitted machine after a few attempts.
     """
     if outside := [each for each in eligible if each.failure_domain not in domains]:
         return outside[0]

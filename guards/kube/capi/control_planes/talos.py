@@ -26,7 +26,7 @@ class Talos(Adapter):
     """
 
     reference_fields: tuple[str, ...] = ("apiVersion", "kind", "name")
-    """The required fields of the infrastructure template's reference."""
+    """The fields that the control plane's reference to its infrastructure template must have."""
 
     def read(self, item: Object) -> State:
         for field in self.reference_fields:
@@ -59,10 +59,10 @@ def _etcd_healthy(item: Object) -> bool:
 
 
 def _held_up(item: Object) -> Iterator[str]:
-    """Yield a message for each health condition of the control plane that is False.
+    """Yield a message if the control plane's EtcdClusterHealthy or ControlPlaneComponentsHealthy condition is False.
 
-    The rollout is not done while one is False, and a False etcd condition also stops the provider. Both spellings of a
-    type are read, such as EtcdClusterHealthy and EtcdClusterHealthyCondition.
+    The rollout is not complete while either is False. The provider also stops while the etcd condition is False. Each
+    condition is also looked up with the suffix "Condition", as in EtcdClusterHealthyCondition.
     """
     for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (kind, f"{kind}Condition"):

@@ -1,7 +1,8 @@
-"""TalosControlPlane v1beta1, as the sidero-community provider (v0.9) reconciles it.
+"""The adapter for TalosControlPlane v1beta1, which the sidero-community provider (v0.9) reconciles.
 
-It compares machines as the siderolabs provider does. It deletes a Machine first, and removes the etcd member in a
-pre-terminate hook after the drain. Source: controllers/{scale,preterminate}.go of that provider.
+This provider detects outdated machines in the same way as the siderolabs provider. To remove a machine, it first
+deletes the Machine, and then removes the etcd member in a pre-terminate hook after the drain. Source:
+controllers/{scale,preterminate}.go of that provider.
 """
 
 from collections.abc import Iterator
@@ -31,15 +32,19 @@ _DELETED_WITHIN = timedelta(minutes=15)
 It is used if Cluster API does not record when the deletion reached the pre-terminate hook.
 """
 _EVENT_CURRENT = timedelta(minutes=36)
-"""The time for which an event counts as current. A recurring event is rewritten only every 30 minutes."""
+"""How long after a Kubernetes Event was last written the problem that it reports is assumed to persist.
+
+This must exceed 30 minutes, because a recurring Event is rewritten only that often.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TalosCommunity(Talos):
     """The adapter for the community Talos provider.
 
-    The adapter checks that each Machine has the pre-terminate hook that removes its etcd member. Before v0.9 of the
-    provider, that hook is optional. Without it, the member leaves etcd before the Machine is deleted.
+    It checks that each Machine has the pre-terminate hook in which the provider removes the Machine's etcd member.
+    Provider versions before v0.9 do not always set that hook. The member then leaves etcd before the Machine is
+    deleted.
     """
 
     @property
