@@ -126,9 +126,10 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     """Return the run parameters, with each empty one set to this Cluster's default.
 
-    The defaults of all Clusters come from the config file, and reach the pod in the parameter `siteValues`. Argo's own
-    parameter defaults would never take effect, because Argo passes a run's arguments to the entrypoint and exit handler
-    templates even if they are empty.
+    The defaults come from the config file, and reach the pod in the parameter `siteValues`.
+
+    Argo's own parameter defaults cannot do this job. Argo passes a run's arguments to the entrypoint and exit handler
+    templates even if they are empty, and so overrides those defaults.
     """
     if not texts.get("siteValues"):
         return texts
@@ -145,10 +146,11 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
 
 @lru_cache(maxsize=4)
 def read_site_values(text: str) -> dict[str, dict[str, str]]:
-    """Parse the `siteValues` parameter into each cluster's parameter values, keyed by NAMESPACE/NAME.
+    """Parse the `siteValues` parameter, which carries the run parameters from the config file. Raise ValueError if it
+    is invalid.
 
-    The key "" holds the values for all clusters. `text` is the YAML that `export` writes, or the JSON of earlier
-    releases, which needs no conversion. Raise ValueError if it is invalid.
+    Return each cluster's values under the key NAMESPACE/NAME, and the defaults for all clusters under "". `text` is the
+    YAML that `export` writes. Earlier releases wrote JSON that already has this shape, which is accepted too.
     """
     if text.lstrip().startswith("{"):
         return _SITE_VALUES.validate_json(text)

@@ -401,7 +401,10 @@ class ParameterSpec:
     choices: tuple[str, ...]
     help: str
     own: bool
-    """Whether the WorkflowTemplate sets the parameter itself (such as the run's identity) instead of a user."""
+    """True if the WorkflowTemplate sets this parameter itself, as it does for the run's identity.
+
+    False if a user may set it.
+    """
 
     @property
     def flag(self) -> str:

@@ -49,7 +49,10 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
 
 
 def revoke_after_signal(argv: list[str]) -> None:
-    """Try to revoke the run's permits, if `argv` names a step that grants them. Nothing monitors them until a retry."""
+    """Try to revoke the run's permits when a signal stops the step, if `argv` names a step that grants permits.
+
+    Otherwise the permits would stay valid, with no pod monitoring the cluster until Argo retries the step.
+    """
     with suppress(BadInput):
         command = read_command(argv, os.environ)
         if command.verb in SCOPES and isinstance(command.parameters, Parameters) and command.parameters.enforce:

@@ -120,10 +120,11 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
 
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
-    """Return the preflight result, or a failure if enforce mode is on but the admission gate is not rejecting requests.
+    """Test the admission gate in enforce mode. Return a failure if it is not in effect, or else the unchanged preflight
+    `result`.
 
-    The gate is tested even if preflight has already refused the rollout. An ordinary refusal relies on the gate to
-    block removals. If the gate does not work, the operator must be told to pause the rollout.
+    The test runs even if preflight has already refused the rollout, because a refusal alone does not stop Cluster API
+    from removing machines. Without a working gate, the operator must be told to pause the rollout.
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
@@ -140,11 +141,10 @@ def run_workers(environment: Environment, parameters: Parameters) -> Result:
 
 
 def run_wait(environment: Environment, parameters: Parameters) -> Result:
-    """Run the `wait` step, which monitors the cluster and grants no permits while the run waits, such as for an
-    approval.
+    """Run the `wait` step, which monitors the cluster while the run waits for something such as an approval.
 
-    If the step ends with the decision `roll`, the Workflow continues the rollout by restarting the step that asked to
-    wait.
+    This step grants no permits. If the rollout may continue afterwards, the step outputs `roll` as its decision. The
+    Workflow then restarts the `control-plane` or `workers` step that asked to wait.
     """
     if not (parameters.enforce and parameters.workflow_uid):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
@@ -276,7 +276,8 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
 def _first_poll(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:
     """Check the step's RBAC permissions, then poll the cluster and return the first snapshot.
 
-    Infrastructure machine kinds are known only after polling, so a missing permission for one is reported on its pool.
+    Permissions on infrastructure machines cannot be checked in advance, because their kinds are known only after
+    polling. If one is missing, it is reported as a problem of the affected pool.
     """
     if parameters.workflow_namespace:
         poller.reachable(lambda: _permitted(environment, [WORKFLOW], parameters.workflow_namespace, ["get"]))

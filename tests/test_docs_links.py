@@ -39,7 +39,7 @@ def test_page_named_by_an_earlier_release_exists(name: str) -> None:
 
 
 @pytest.mark.parametrize("stub", STUBS, ids=lambda page: page.name)
-def test_each_stub_page_in_the_docs_has_a_path_that_a_release_prints_and_links_to_a_current_page(stub: Path) -> None:
+def test_each_redirect_page_in_the_docs_keeps_a_released_path_working_and_links_to_a_current_page(stub: Path) -> None:
     (line,) = stub.read_text(encoding="utf-8").splitlines()
     targets = {ROOT / "docs" / name for name in re.findall(r"\]\(([\w-]+\.md)", line)}
     assert stub.name in RELEASED_PAGES

@@ -90,7 +90,7 @@ def test_hera_global_defaults_do_not_change_the_exported_objects(expected: list[
     assert hera.Workflow(name="mine").parallelism == 7
 
 
-def test_export_does_not_call_the_callers_hera_pre_build_hooks_or_token_function() -> None:
+def test_export_calls_neither_pre_build_hooks_nor_the_token_callback_set_in_heras_global_config() -> None:
     for kind in (hera.Script, hera.Steps, hera.Suspend, hera.WorkflowTemplate, hera.CronWorkflow, hera.Workflow):
 
         def hook(built: Any) -> kind:

@@ -26,7 +26,7 @@ def recorded(*life: Object) -> Recording:
 
 
 @pytest.mark.parametrize("notes", [{}, HUNG], ids=["before its fault", "with its fault"])
-def test_machine_that_becomes_ready_despite_an_injected_hang_is_reported_as_a_test_setup_failure(
+def test_machine_that_ignores_an_injected_hang_is_blamed_on_the_test_cluster_and_not_on_the_product(
     notes: dict[str, str],
 ) -> None:
     with pytest.raises(LabFailed, match=r"^the lab did not do its part: new was born with"):
@@ -34,7 +34,7 @@ def test_machine_that_becomes_ready_despite_an_injected_hang_is_reported_as_a_te
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_harness_does_not_blame_the_test_cluster_if_a_hung_machine_recovers_by_reboot_or_by_hand(
+def test_hung_machine_that_recovers_by_reboot_or_by_hand_is_not_reported_as_a_fault_of_the_test_setup(
     notes: dict[str, str],
 ) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
@@ -42,13 +42,13 @@ def test_harness_does_not_blame_the_test_cluster_if_a_hung_machine_recovers_by_r
     assert "new" in seen.first_ready
 
 
-def test_harness_blames_the_test_cluster_if_a_machine_that_was_meant_to_hang_becomes_ready() -> None:
+def test_machine_that_should_hang_but_becomes_ready_is_reported_as_a_fault_of_the_test_setup() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})
 
 
-def test_cluster_test_is_tried_three_times_with_warnings_if_its_environment_fails() -> None:
+def test_end_to_end_test_gets_three_attempts_if_the_test_cluster_itself_fails() -> None:
     with pytest.warns(match="waiting for a Node") as told, pytest.raises(LabFailed):
         played_well(lambda: wait_for_lab("a Node", lambda: None, 0))
     assert len(told) == 2

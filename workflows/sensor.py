@@ -129,9 +129,10 @@ def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlan
 
 
 def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterator[Manifest]:
-    """Yield the Argo Events Sensors that create a Workflow for each new control-plane generation.
+    """Yield the Argo Events Sensors that create a Workflow whenever a control plane's `metadata.generation` changes.
 
-    They fill in only the Workflow's metadata and the three arguments in ARGUMENTS.
+    The Sensors set only the Workflow's metadata and three arguments: `clusterName`, `clusterNamespace` and
+    `tcpGeneration`.
     """
     pairs = (
         (_dependency(event, source_of[event], adapter), _trigger(site, event, adapter))

@@ -134,7 +134,11 @@ def _asks_to_wait(site: Site) -> list[Parameter]:
 
 
 def _exit_handler(site: Site) -> None:
-    """Define the exit handler. It includes the `afterRollout` hooks, because nothing else runs after `argo stop`."""
+    """Define the Workflow's exit handler.
+
+    The `afterRollout` hooks are part of it, because the exit handler is the only thing that Argo still runs after `argo
+    stop`.
+    """
     figures = [output(name, "0") for name in FIGURES]
     stored = [stored_timeline()] if site.argo.artifacts else []
     report = step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)

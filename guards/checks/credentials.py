@@ -1,6 +1,7 @@
 """Read the credentials of health checks from Secrets.
 
-A Secret's content must not be able to select a program to run or a file to send, and never appears in messages.
+Whoever writes such a Secret must not be able to make the step run a program or send a local file, for example through a
+kubeconfig. A Secret's content never appears in messages.
 """
 
 import base64

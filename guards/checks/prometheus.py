@@ -65,9 +65,9 @@ def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[E
 
 
 def judge(answer: Response, url: str) -> Outcome:
-    """Evaluate a Prometheus response: only a complete scalar 1, or a complete non-empty vector of 1s, passes.
+    """Evaluate a Prometheus response. The check passes if the result is the scalar 1, or a non-empty vector of 1s.
 
-    A proxy's error page is never quoted.
+    A result that is marked as partial fails. The text of a proxy's error page is never included in the message.
     """
     try:
         body = parse(answer.body)

@@ -14,10 +14,10 @@ LONGEST_GAP = timedelta(minutes=5)
 The restart is measured from the old pod's last Lease renewal to the new pod's first poll.
 """
 SHARPEST = timedelta(seconds=30)
-"""The tolerance for clock differences between a restarted pod and the previous pod of the run.
+"""The tolerated clock difference between a restarted pod and the previous pod of the run.
 
-If the previous pod's last Lease renewal lies further than this in the new pod's future, the two clocks are assumed to
-disagree.
+The new pod may find that the last Lease renewal has a timestamp in the future. If it is more than this far ahead, the
+two clocks are assumed to disagree.
 """
 UNANSWERED = timedelta(days=14)
 """The assumed length of a suspension that has no end time, because it waits for an operator.
@@ -53,7 +53,8 @@ def handed_back(memory: RunState, now: datetime) -> RunState:
 def lasting_part(memory: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
-    The lifecycle stage that each machine has reached is kept only for machines that are starting, deleting or down.
+    The record of each machine's lifecycle stage (`milestones`) is left out for healthy machines. It is kept for those
+    that are starting, deleting or down.
     """
     kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(RunState) if one.metadata["lasting"]}
     on_the_way = {
@@ -72,13 +73,14 @@ def same(one: RunState, other: RunState) -> bool:
 
 
 def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
-    """Return the saved run state for a new pod, so that its timers count at most LONGEST_GAP of the time without a pod.
+    """Return the saved run state for a new pod, with its timers corrected for the time in which no pod was running.
 
-    The time without a pod is measured from the previous pod's last Lease renewal. It can be very long or negative if
-    the API server's clock was changed. The saved timestamps are shifted so that between zero and LONGEST_GAP has
-    passed.
+    That gap is measured from the previous pod's last Lease renewal. It can be very long or negative if the API server's
+    clock was changed. The saved timestamps are therefore shifted, so that the gap counts as at least zero and at most
+    LONGEST_GAP.
 
-    After such an implausible gap, object ages and the timers for unreachable machines also restart.
+    After such an implausible gap, the run also starts again to measure the age of objects and how long machines have
+    been unreachable.
     """
     if memory.suspended_until is not None:
         return replace(memory, suspended_until=None)

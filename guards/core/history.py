@@ -27,8 +27,8 @@ class State(StrEnum):
 class Started:
     """The event that marks the first poll of a step, or of a retry of that step.
 
-    The same poll records a separate event for each machine that is not Ready. So if a machine has no event at that
-    poll, it was Ready or already deleted.
+    That poll also records one event for each machine that is not Ready. A machine without such an event was either
+    Ready or already deleted.
     """
 
     type: ClassVar[str] = "start"
@@ -49,8 +49,8 @@ class MachineChanged:
     created: datetime | None = None
     """The Machine's creation time.
 
-    The event that first reports a new Machine as Ready includes both this time and `ready`. Both times are then known
-    even if the Machine's earlier events were lost.
+    The event that first reports a new Machine as Ready repeats this time, next to the field `ready`. So that one event
+    shows how long the Machine took to start, even if earlier events were lost.
     """
     ready: datetime | None = None
 
@@ -70,7 +70,7 @@ class Waiting:
 
 @dataclass(frozen=True, slots=True)
 class Reported:
-    """A rule reported a finding."""
+    """An event in a run's history: a rule from docs/rules.md, such as G2, logged a message."""
 
     type: ClassVar[str] = "finding"
     at: datetime

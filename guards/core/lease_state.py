@@ -45,7 +45,7 @@ REFUSALS = 3
 REFUSED_AGAIN_AFTER = timedelta(minutes=10)
 """The delay before retrying a reboot that Talos refused.
 
-The run gives up once the number of refusals reaches `REFUSALS`. No other remediation action is retried.
+The run gives up after three refusals (`REFUSALS`). A refused reboot is the only remediation action that is retried.
 """
 
 OPEN = (State.INTENDED, State.SENT, State.UNKNOWN)
@@ -104,9 +104,9 @@ class LastRun:
     sentence: str
     at: datetime
     earlier: "LastRun | None" = None
-    """The result of an older run that failed, if that failure is still unresolved.
+    """The result of an older run that failed, kept until a later run has dealt with that failure.
 
-    The latest run does not resolve the failure if it did not supervise all the pools that the failed run did.
+    It is kept if the latest run did not supervise all the pools that the failed run did.
     """
     commands: tuple[str, ...] = ()
     """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
@@ -140,7 +140,8 @@ class LeaseState:
     progress_step: str = ""
     """The name of the Workflow step, such as `workers`, that saved the run state in the `progress` field.
 
-    Each step has its own timers, so a pod that loads the state must know whether it runs the same step.
+    A pod that loads the state compares this name with its own step, because timers do not carry over from one step to
+    the next.
     """
     progress: RunState | None = None
     paces: Mapping[str, Pace] = field(default_factory=dict)
@@ -162,10 +163,10 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the latest failed run whose failure the current run cannot resolve, or None.
+    """Return the latest failed run that involved a pool that the current run does not cover, or None.
 
-    That is a run that involved a pool outside `pools`, the UIDs of the current run's pools. Its result is kept in
-    `LastRun.earlier`. `last` is the result stored in the Lease, which may be the current run's own.
+    The current run cannot resolve that failure, so it is kept in `LastRun.earlier`. `pools` holds the UIDs of the
+    current run's pools. `last` is the run result stored in the Lease, which may be the current run's own.
     """
     if last is None or last.run == run:
         return last.earlier if last else None
@@ -195,7 +196,10 @@ def figures(ledger: LeaseState, run: str) -> dict[str, int]:
 
 
 def with_act(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
-    """Return the Lease state with the action added. Rebooting or deleting a machine twice fails an assertion."""
+    """Return the Lease state with a reboot or delete added to it.
+
+    Assert that this machine has not had the same action before.
+    """
     before = act_on(ledger, act.uid, act.action)
     assert before is None, f"S-5: second {act}, after {before}"
     return replace(ledger, acts=(*ledger.acts, act))

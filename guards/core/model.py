@@ -208,7 +208,10 @@ class Pool:
     Available.
     """
     held_up: tuple[str, ...] = ()
-    """Control plane: the failing health conditions that its provider waits for before it continues."""
+    """The failing health conditions that must recover before the control-plane provider continues its rollout.
+
+    Set only for a control plane.
+    """
     version: str = ""
     """The target Kubernetes version of the pool's machines. Empty if unset."""
     deletion_order: str = ""
@@ -216,7 +219,7 @@ class Pool:
     skipped_checks: tuple[str, ...] = ()
     """MachineDeployment: the checks that Cluster API skips before creating a machine ("ControlPlaneIsStable")."""
     sets: tuple[MachineSet, ...] = ()
-    """MachineDeployment: its MachineSets, oldest first."""
+    """The pool's MachineSets, oldest first. Set only for a MachineDeployment."""
     template: str = ""
     """For a MachineDeployment, a fingerprint of the fields that trigger a rollout when they change."""
     etcd_healthy: bool = False
@@ -258,11 +261,14 @@ class Pool:
     Such a replacement needs no permit. Set only for a control plane.
     """
     joins_with_kubeadm: bool = False
-    """MachineDeployment: whether its bootstrap template is a KubeadmConfigTemplate."""
+    """True if this pool is a MachineDeployment whose bootstrap template is a KubeadmConfigTemplate."""
     exempt: bool = False
     """Whether this pool is a control plane that the config file exempts from the gate."""
     wrong_strategy: str = ""
-    """MachineDeployment in enforce mode: the reason why its rollout strategy is unsupported and gets no permit."""
+    """The reason why this MachineDeployment's rollout strategy is unsupported. Set only in enforce mode.
+
+    A pool with such a reason gets no permits.
+    """
     left_to_delete: int = 0
     """The number of outdated machines that an operator must delete by hand, because the MachineDeployment's strategy is
     OnDelete.
@@ -316,7 +322,7 @@ class ClusterFacts:
     control_plane_replicas: int | None = None
     """The control plane's desired replica count according to the Cluster's status, or None if it is not reported.
 
-    The next field, `control_plane_up_to_date`, holds how many replicas the same status reports as up to date.
+    `control_plane_up_to_date` holds the number of up-to-date replicas from the same status.
     """
     control_plane_up_to_date: int | None = None
 

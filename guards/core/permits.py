@@ -37,8 +37,8 @@ class Permit:
     """The number of Ready replicas that the MachineSet must have for this permit to be valid. None if the permit is for
     a single Machine.
 
-    If the number has changed, a machine has failed or recovered since the permit was granted. The scale-down might then
-    remove a different machine than intended.
+    A different Ready count means that a machine has failed or recovered since the permit was granted. Scaling down
+    might then remove the wrong machine.
     """
 
     def __str__(self) -> str:
@@ -80,9 +80,9 @@ class Gate:
     """Why the RolloutPermit does not exist; empty if it does."""
     records: Records = field(default_factory=Records)
     current_sets: Mapping[str, str] = field(default_factory=dict)
-    """For each MachineDeployment that has a permit, the name of its up-to-date MachineSet, by MachineDeployment name.
+    """A map from the name of each MachineDeployment that has a permit to the name of its up-to-date MachineSet.
 
-    While the permit is outstanding, the admission policy lets no other MachineSet become the latest revision.
+    While the permit is outstanding, the admission policy stops any other MachineSet from becoming the latest revision.
     """
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

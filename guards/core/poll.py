@@ -43,10 +43,10 @@ class Poll(Facts):
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
-        """Return the parts of the cluster that this run rolls out, up to and including `scope`. The control plane comes
-        before the workers.
+        """Return `scope` and the part of the cluster that is rolled out before it, as far as this run covers them.
 
-        The workers depend on the control plane, because MachineSets wait until it is stable.
+        For example, in a run for the whole cluster, `up_to(WORKERS)` returns the control plane and the workers. The
+        control plane comes first, because MachineSets wait until it is stable.
         """
         return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
 
@@ -79,8 +79,8 @@ class Poll(Facts):
         """Return the MachineDeployments that the run skips for now, because they are paused or have an unsupported
         strategy.
 
-        Such a pool is skipped only while it has nothing to roll out, or while another pool can make progress. After
-        that, it blocks the run.
+        Such a pool stops being skipped, and blocks the run, once it needs a rollout and no other pool can make
+        progress.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
@@ -154,7 +154,10 @@ def age(instant: datetime, poll: Poll) -> timedelta:
 
 
 def is_young(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine may still be starting: younger than the progress timeout, and its Node not lost."""
+    """Return whether the machine may still be starting, because it is younger than the progress timeout.
+
+    False if it had a Node whose kubelet has stopped reporting, or that was deleted.
+    """
     has_died = bool(machine.node) and machine.kubelet_silent
     return not has_died and age(machine.created_at, poll) < poll.progress_timeout(machine.scope)
 
@@ -165,8 +168,9 @@ def may_be_starting(machine: Machine, poll: Poll) -> bool:
 
 
 def is_hidden(machine: Machine) -> bool:
-    """Return whether the machine's current state is unknown, because its status is stale or has only Cluster API's
-    old-format conditions.
+    """Return whether the machine's current state is unknown.
+
+    This is the case if its Ready condition is out of date, or if it has only Cluster API's old-format conditions.
     """
     return machine.stale or machine.unread
 
@@ -194,9 +198,8 @@ def updated_at(machine: Machine) -> datetime | None:
 def is_settling(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has finished an in-place update but is not yet considered stable.
 
-    It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). If its Ready condition changes
-    long after the update (later than the rollout's progress timeout), that change is treated as unrelated to the
-    update.
+    It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). A change of its Ready
+    condition restarts those 90 s, but only if it happens within the rollout's progress timeout after the update.
     """
     if (ended := updated_at(machine)) is None:
         return False
@@ -227,7 +230,8 @@ def may_serve(machine: Machine) -> bool:
 def seen_available(snapshot: Snapshot) -> frozenset[str]:
     """Return the UIDs of the available machines.
 
-    These are usually nearly all machines, so callers that look for problems save work by skipping them.
+    Callers that look for problems skip these machines. That saves work, because usually nearly all machines are
+    available.
     """
     return snapshot.once(_available)
 

@@ -32,7 +32,10 @@ class Reading:
     Only messages use it.
     """
     passed: tuple[datetime, datetime] | None = None
-    """The start and end of the latest series of consecutive passes, kept after the series ends."""
+    """The start and end of the latest period in which the health check passed without interruption.
+
+    It is kept after the check fails.
+    """
 
     def is_fresh(self, now: datetime) -> bool:
         return now - self.started_at <= FRESH

@@ -67,9 +67,9 @@ class Replacement:
     Also True if that cannot be ruled out.
     """
     node_changed_at: datetime | None = None
-    """The `lastTransitionTime` of the new Node's Ready condition, recorded while that Node has never been Ready.
+    """The `lastTransitionTime` of the new Node's Ready condition, recorded as long as that Node has never been Ready.
 
-    If a later poll finds the same time, the Node was not Ready in between either.
+    If the time is unchanged at a later poll, this proves that the Node did not become Ready between the polls.
     """
     available_at: datetime | None = None
     """The time at which the new Machine became available.
@@ -77,7 +77,7 @@ class Replacement:
     The soak time and the health checks' `stableFor` periods start then. None while it is missing or unavailable.
     """
     permitted: Departure | None = None
-    """The details of the Machine that has a permit but whose removal has not begun, saved for its `afterMachine` hooks.
+    """The saved `afterMachine` hook inputs for the Machine that has a permit but is not being removed yet.
 
     None if there is no such Machine, or if no `afterMachine` hook is configured.
     """
@@ -109,7 +109,7 @@ class Records:
 
     replacements: tuple[Replacement, ...] = ()
     roster: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """Each pool's last known Machines that may have data on their disks.
+    """The names of the Machines last seen in each pool, limited to those that may have data on their disks.
 
     If one of them later disappears, a record is created to track its replacement.
     """

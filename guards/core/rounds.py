@@ -24,7 +24,7 @@ class Round:
     number: int
     machine: str
     pool: str
-    """The key of the machine's pool, as returned by `guards.shared.canary.pool_key`."""
+    """The machine's pool: `control-plane` or `workers/NAME`."""
     stage: Stage
     since: datetime | None = None
     """The time when the machine's replacement entered its current stage, such as the soak, by the API server's clock.
@@ -70,8 +70,9 @@ class HookRun:
 
 @dataclass(frozen=True, slots=True)
 class Display:
-    """The state of the Argo steps that run each machine's hooks and display its progress in the Argo UI, as read from
-    the run's Workflow.
+    """The state of the per-machine Argo steps, as read from the run's Workflow.
+
+    These steps run each machine's hooks and display its progress in the Argo UI.
     """
 
     active: bool = False
@@ -80,7 +81,10 @@ class Display:
     They run in parallel with the `control-plane` or `workers` step. If this is False, no hook can run.
     """
     shown: int = 0
-    """The sequence number of the latest machine replacement for which the Workflow has created Argo steps."""
+    """The number of the latest machine replacement that has its own steps in the Argo UI.
+
+    Replacements are numbered in order.
+    """
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
     """The sequence numbers of the machine replacements whose Argo steps have failed.

@@ -19,14 +19,16 @@ from guards.parameters import Scope
 def lasting(*, moves: bool = False, server_time: bool = False, **details: Any) -> Any:
     """Declare a field of the run state that is saved, so that the run's next pod can read it.
 
-    Set `moves` if the field changes at every poll. A change to it alone then does not cause the state to be saved. Set
-    `server_time` if its timestamps use the API server's clock instead of the pod's.
+    Set `moves` for a field that changes at every poll. Such a field does not trigger a save, and is only saved along
+    with the others.
+
+    Set `server_time` if the field's timestamps use the API server's clock instead of the pod's.
     """
     return field(metadata={"lasting": True, "moves": moves, "server_time": server_time}, **details)
 
 
 def passing(**details: Any) -> Any:
-    """Declare a field that is not persisted: the next pod rebuilds it."""
+    """Declare a `RunState` field that is kept only in memory. After a pod restart, the new pod rebuilds its value."""
     return field(metadata={"lasting": False}, **details)
 
 
@@ -91,10 +93,11 @@ class Handover:
     since: datetime
     """The time at which the deletion of the Machine in `deleting` began, on the pod's clock."""
     inferred: bool = False
-    """True if the run only inferred that one control-plane machine was deleting while another was starting.
+    """True if the run inferred, but did not see, that one control-plane machine was deleting while another was
+    starting.
 
-    During a workload API outage, the run cannot see this overlap and relies on stale conditions. In that case
-    `deleting` is empty if the deleted machine was already gone.
+    This happens during an outage of the workload cluster's API, when the Machines' conditions are stale. The field
+    `deleting` is then empty if the deleted machine was already gone.
     """
 
 
@@ -102,7 +105,8 @@ class Handover:
 class Attempts:
     """The counters that detect when a pool keeps replacing machines without its rollout making progress.
 
-    They record the best progress so far, and how many machines have been created or updated since it was reached.
+    They record the closest that the rollout has come to finishing, and how many machines have been created or updated
+    since then.
     """
 
     revision: str
@@ -110,17 +114,17 @@ class Attempts:
     MachineSet.
     """
     backlog: int
-    """The least amount of work that this pool's rollout has had left at any poll so far.
+    """The pool's best progress so far, as the smallest backlog seen at any poll.
 
-    The work left is the sum of two counts: outdated machines, and replicas that lack a Ready, up-to-date machine.
+    The backlog is the number of outdated machines, plus the number of replicas that lack a Ready, up-to-date machine.
     """
     created: int = 0
     """The number of new machines created since the pool's rollout last made progress.
 
-    It includes the machines that had been created but were still starting at the time of that progress.
+    Machines that were still starting at that time are counted too.
     """
     updates: int = 0
-    """How many polls have seen an in-place update start or end. Reset whenever the pool's rollout advances."""
+    """The number of polls at which an in-place update started or ended, since the pool's rollout last made progress."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,9 +215,10 @@ class RunState:
     """
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """The start time and the number of the consecutive polls that have reached the workload cluster after an outage.
+    """The current series of polls that have reached the workload cluster again after an outage: its start time and its
+    number of polls.
 
-    Kept until the outage counts as over.
+    It is kept until the outage counts as over.
     """
 
     # machines and pools
@@ -267,10 +272,10 @@ class RunState:
     health check. None if it is not waiting for such a thing.
     """
     stable_at: datetime | None = passing(default=None)
-    """The first estimate of when the health checks will have passed for their whole `stableFor` period, on the API
-    server's clock.
+    """The time, on the API server's clock, at which the health checks were first expected to complete their `stableFor`
+    period.
 
-    If a new estimate is later than this one, the period has restarted.
+    If a later poll expects a later time, the period must have restarted.
     """
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
     """For each health check, the start and end of the latest period in which it passed without interruption.
@@ -287,8 +292,8 @@ class RunState:
     suspended_approval: str = lasting(default="")
     """The ID of the Argo node that was waiting for approval when a user suspended the whole Workflow. Otherwise empty.
 
-    `argo resume` also completes that node. The ID is kept so that this is not mistaken for an approval. See
-    guards.core.rollout.standby.
+    When the user later runs `argo resume`, Argo marks that node as completed, which looks like an approval. With this
+    ID, the run can tell that it was not one. See guards.core.rollout.standby.
     """
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
     """The new Machines that have never been Ready, each with the time of the last poll that confirmed this.
@@ -306,10 +311,9 @@ class RunState:
     replacement_times: Mapping[str, tuple[timedelta, ...]] = lasting(default_factory=dict)
     """The durations of each pool's latest replacements, keyed by `Kind name`. The next run inherits them."""
     observes: bool = passing(default=False)
-    """True if a read-only CLI command built this run state, rather than a workflow step.
+    """True if a read-only CLI command built this run state. False if a workflow step did.
 
-    Such a command does not work out what the run is waiting for. It shows what the run itself stored in the `waits`
-    field.
+    The CLI does not compute why a run is waiting. It displays the reasons that the run stored in the `waits` field.
     """
 
     # rounds (guards.core.rollout.agenda)
@@ -347,10 +351,10 @@ class RunState:
     steady: Streak | None = passing(default=None)
     """The current series of polls without an outage or a clock jump. Remediation waits until it is long enough."""
     sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """For each condition that takes effect only after several polls in a row, how long it has been true.
+    """How long each condition has been true, for conditions that must hold for several polls in a row.
 
-    The key is the condition's name and the group of machines that it concerns, such as the workers. The conditions are
-    defined with guards.core.rollout.tracking.debounce.
+    An example is "the rollout is complete". The key is the condition's name and the group of machines that it concerns,
+    such as the workers. See guards.core.rollout.tracking.debounce.
     """
 
 

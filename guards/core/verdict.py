@@ -32,7 +32,7 @@ RULE = re.compile(r" \[([\w-]+)\]$")
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A message from a check. `rule` names the check ("G2", "max-surge")."""
+    """A message that a rule reports. `rule` is that rule's ID, such as "G2" or "max-surge"."""
 
     rule: RuleId
     text: str
@@ -64,18 +64,20 @@ class Wait:
     The suspension ends at the time in the field `until`. If `until` is None, it lasts until the Workflow is resumed.
     """
     key: str = ""
-    """An identifier of this delay, so that only one notification is sent about it. If it is empty, one is derived from
-    the next machine removal.
+    """An identifier of this delay, used to send only one notification about it. If it is empty, an identifier is
+    derived from the next machine removal.
 
-    For a manual approval, the key also records what is being approved, as space-separated `SPEC:POINT` entries. SPEC is
-    a hash of all pools' specs, and POINT identifies where the rollout stops for approval.
+    For a manual approval, the key also states what the operator approves. It is then a space-separated list of
+    `SPEC:POINT`, where SPEC is a hash of all pools' specs and POINT is the place in the rollout that needs the
+    approval.
     """
     command: str = ""
     """A command that an operator can run to end the wait."""
     pool: str = ""
     """The pool whose rollout is delayed, as `Kind name`.
 
-    The rule that creates the Wait leaves this field and `before` empty. `guards.core.gate.waits.waits` sets both later.
+    This field and the field `before` are empty when a rule creates the Wait. `guards.core.gate.waits.waits` fills them
+    in later.
     """
     before: str = ""
     """The names of the machines whose removal is delayed.

@@ -68,9 +68,9 @@ KIND_NAME = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
 def no_infrastructure(group: str, kind: str) -> str | None:
-    """Return why this group and kind cannot be an infrastructure machine, or None if they can.
+    """Return why this API group and kind cannot be an infrastructure machine, or None if they can.
 
-    Only then may the kind be read, or be added to an RBAC Role.
+    A kind must pass this check before it is read or added to an RBAC Role.
     """
     if not INFRASTRUCTURE_GROUP.fullmatch(group):
         return f"its group is {group!r}, expected one like {INFRASTRUCTURE}"

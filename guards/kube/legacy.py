@@ -29,8 +29,8 @@ _PROVISIONING = ("waiting for infrastructure", "no node yet")
 def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     """Split a failed step's status message into the failure reason and the suggested commands for pausing the rollout.
 
-    Truncated commands are dropped. This is not only for messages of earlier releases: it also parses the message of a
-    step's Argo node if the step left no outputs.
+    Truncated commands are dropped. Unlike the rest of this module, this function is also used for runs of the current
+    release: if a step left no outputs, the message of its Argo node is parsed here.
     """
     found = _BRAKE.search(message)
     reason = _BRAKE.sub(lambda brake: "." if message.startswith(" ", brake.end()) else "", message)
@@ -88,8 +88,9 @@ class _Machines:
 
     scopes: set[str]
     rolled: set[str]
-    """The parts of the cluster (control plane, workers or the whole cluster) in which the parsed log shows a machine
-    being deleted.
+    """The parts of the cluster in which the log shows a machine being deleted.
+
+    A part is the control plane, the workers or the whole cluster.
     """
     old: set[str]
     provisioned: set[str]

@@ -11,11 +11,10 @@ from guards.shared.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
-"""The status fields to send in a dry-run update of the RolloutPermit. The reply shows whether the admission policy is
-active.
+"""The status fields of a dry-run update to the RolloutPermit, which tests whether the admission policy is active.
 
-`currentSets` is sent to find out whether the installed CRD is outdated. An outdated CRD rejects or drops this field,
-and is also unable to store the records of machine replacements.
+`currentSets` is included to detect an outdated CRD, which rejects or drops that field. Such a CRD could not store the
+records of machine replacements either.
 """
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 

@@ -34,9 +34,10 @@ class ManagementCluster(Protocol):
         ...
 
     def list(self, kind: Kind, namespace: str, labels: str, read: "Callable[[Object], T]") -> "list[T]":
-        """Return all objects with these labels (`key=value`), each parsed by `read` and then discarded.
+        """List the objects that have these labels (`key=value`), and return the result of calling `read` on each.
 
-        The list is complete and consistent, or an error is raised. A partial list is never returned.
+        The raw objects are not kept. The list is complete and consistent, or an error is raised. A partial list is
+        never returned.
         """
         ...
 

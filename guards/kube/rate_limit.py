@@ -15,8 +15,8 @@ The limit is an average. One poll may send its requests in quick succession, and
 LISTS = (25, 9)
 """The rate limit for list requests, as (burst size, requests per minute).
 
-The full burst is available again whenever a machine makes progress. Together with the limit WATCHES, this allows at
-most 150 list and watch requests in ten minutes.
+This limit and the one for watches (WATCHES) together allow at most 150 requests in ten minutes. The burst allowance is
+refilled whenever a machine makes progress.
 """
 WATCHES = (8, 2)
 """The rate limit for opening watches, as (burst size, requests per minute).
@@ -26,8 +26,8 @@ Normally each kind's watch is reopened every five to ten minutes, but a proxy ma
 FOR_A_PERSON = (100, 120)
 """The rate limit for the API requests of the CLI's `watch` command, as (burst size, requests per minute).
 
-The full burst is available again whenever a machine makes progress. The reason is that watch events arrive in bursts,
-and the last one matters most.
+The burst allowance is refilled whenever a machine makes progress. Watch events arrive in bursts, and the limit should
+not delay showing the last one, which matters most.
 """
 
 

@@ -27,7 +27,10 @@ may keep the outputs of up to 50 such pods.
 """
 
 SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}
-"""Each event type's share of the size limit, so that a flood of one type cannot displace the others."""
+"""The weights by which the size limit of the `events` output is divided among the event types.
+
+Each type has its own space, so that a flood of one type cannot displace the others.
+"""
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 COMMANDS_LIMIT = 32 * 1024
 _RESERVED = 512

@@ -105,19 +105,18 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Mark a pending approval request to be cancelled when the `wait` step exits. Cancelling does not count as
-        approving.
+        """Arrange for a pending approval request to be cancelled, without being approved, when the `wait` step exits.
 
-        `approval` is the ID of the Argo node that is waiting for the approval, or empty to cancel nothing.
+        `approval` is the ID of the Argo Suspend node that is waiting for the approval. If it is empty, nothing is
+        cancelled.
         """
         self._release = approval
 
     @property
     def released(self) -> str:
-        """Return the step's `released` output, which cancels a pending request for approval. It is the ID of that
-        request's Argo Suspend node.
+        """Return the step's `released` output: the ID of the Argo Suspend node whose request for approval is cancelled.
 
-        The node then ends without counting as approved. If Argo will retry the step, the output is empty, so that the
+        That node then ends without counting as approved. The output is empty if Argo will retry the step, so that the
         request stays pending.
         """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""

@@ -30,7 +30,10 @@ The limit is short because a permit may be granted only while the last poll of t
 
 @dataclass(frozen=True, slots=True)
 class Tools:
-    """The probes' access to Secrets and talosctl, which differs between a pod and an operator's machine."""
+    """The functions that precondition probes call to read Secrets and to find talosctl.
+
+    A workflow pod and the CLI on an operator's computer supply different functions.
+    """
 
     secrets: Callable[[str, str], bytes | None] = lambda _name, _key: None
     """A function that returns the value for a Secret name and key in the run namespace, or None if
@@ -92,7 +95,7 @@ class Context:
         return self.listed(self.cluster.discovered(named.group, named.kind), self.namespace).get(named.name)
 
     def object_of(self, pool: Pool) -> Object:
-        """Return the pool's API object at the poll's generation. Raise Conflict if it has changed since."""
+        """Return the pool's Kubernetes object. Raise Conflict if its UID or generation has changed since the poll."""
         key = "pool", pool.uid
         if key not in self.kept or whole(self.kept[key], "metadata", "generation") != pool.generation:
             self.kept[key] = self._read(pool)

@@ -29,7 +29,10 @@ _MODULES = {
     Probe.IMAGES: "images",
     Probe.DISRUPTION_BUDGETS: "disruption_budgets",
 }
-"""The module of each probe, which defines a function of the same name. A step imports only the enabled ones."""
+"""Maps each precondition probe to the name of the Python module that implements it.
+
+The probe's function has the same name as its module. A step imports only the modules of enabled probes.
+"""
 
 
 @dataclass
@@ -97,8 +100,8 @@ def _evaluate(probe: Probe, context: Context, pools: list[Pool]) -> Iterator[Out
 def _unknown(probe: Probe, context: Context, pool: Pool, error: KubeError) -> Outcome:
     """Return the result UNKNOWN for a precondition check (probe) that failed with an API error.
 
-    One probe evaluates several rules, but a result names only one. The first rule that the user has not waived is
-    chosen, if there is one. Waiving a single rule therefore does not hide the error.
+    A probe evaluates several rules, but the result can name only one. It names the first rule that the user has not
+    waived, if there is one. Otherwise, waiving a single rule could hide the error for all of them.
     """
     rules, waivers = RULES_OF[probe], context.parameters.waive
     rule = next((each for each in rules if not is_waived(waivers, each, pool.name)), rules[0])

@@ -38,7 +38,10 @@ class Report:
 
 
 def run_backstop(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: BackstopParameters) -> Result:
-    """Check every namespace once and start missing runs. The exit code is that of the first failure."""
+    """Check every namespace once, and start the runs whose trigger event was lost.
+
+    If anything fails, the result has the exit code of the first failure.
+    """
     reports = []
     for entry in parameters.control_planes or [f"{each}/{TALOS_CONTROL_PLANE}" for each in parameters.namespaces]:
         namespace, _, kind = entry.partition("/")

@@ -58,11 +58,10 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """The time since which the run has needed an operator, as this pod last published it for the
-    CapiRolloutNeedsAttention alert.
+    """The last value that this pod wrote to the Lease that triggers the CapiRolloutNeedsAttention alert.
 
-    The time is published in a Lease. The list is `[time]` after that write, `[None]` after the alert was cleared, and
-    empty if this pod has written nothing yet.
+    It is `[time]` if the run has needed an operator since that time, `[None]` if the pod cleared the alert, and empty
+    if the pod has written nothing yet.
     """
     _unpermitted: set[str] = field(default_factory=set)
 

@@ -32,7 +32,10 @@ if TYPE_CHECKING:
     from guards.runner.remediator import Remediator
 
 OUTAGE_LIMIT = timedelta(minutes=15)
-"""Longest tolerated outage of the management API, which is itself upgraded in a self-managed cluster."""
+"""The longest outage of the management cluster's API that a step tolerates.
+
+Outages are expected in a self-managed cluster, where the rollout also upgrades the API servers.
+"""
 RETRY_AFTER = timedelta(seconds=5)
 SHORTEST_WAIT = timedelta(milliseconds=1)
 
@@ -48,7 +51,10 @@ class Poller:
     journal: Journal
     prober: Prober | None = None
     on_outage: Callable[[], bool] = lambda: True
-    """Called after each failed read of an outage, until it returns True."""
+    """A callback for when the management cluster's API cannot be read. In enforce mode it revokes the run's permits.
+
+    It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
+    """
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)

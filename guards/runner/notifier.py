@@ -32,7 +32,7 @@ from guards.runner.session import LeaseSession
 LONGEST = 5.0
 """The timeout in seconds for sending one message."""
 AGAIN_AFTER = timedelta(minutes=1)
-"""The delay after a failed delivery before any message is sent again."""
+"""How long to send no notifications after a delivery has failed."""
 DELIVERY_TIMEOUT = timedelta(minutes=1)
 """The time for which a run's final message is retried."""
 AT_THE_END = 10.0

@@ -202,10 +202,10 @@ class Remediator:
             raise Withheld(changed)
 
     def _intend(self, order: Order, poll: Poll, pool: Pool) -> RemediationRecord:
-        """Record a planned reboot or delete in the Lease, and return the record. No such request may be sent before it
-        is recorded (invariant S-8).
+        """Record a planned reboot or delete in the Lease, and return the record.
 
-        If the record cannot be stored, raise Withheld, so that the request is not sent.
+        A reboot or delete must never be sent before it is recorded. If the record cannot be stored, raise Withheld, so
+        that the request is not sent.
         """
         act = RemediationRecord(
             action=order.rung.action,

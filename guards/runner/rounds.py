@@ -32,8 +32,9 @@ SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
 Within these limits, the interval is a tenth of the time that the pod has been waiting.
 """
 SILENCE = timedelta(seconds=45)
-"""How long the Lease may go without renewal before this pod checks whether the step that supervises the rollout has
-died.
+"""How long the Lease may go without renewal before the supervising step is suspected to have died.
+
+The pod that shows a machine's progress in the Argo UI then checks whether that step is still running.
 """
 
 
@@ -66,8 +67,8 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
     """Wait until the next machine's replacement begins, then write its details as Argo output parameters.
 
-    The details include the machine's name, its pool, and which optional stages (such as the soak) get their own step in
-    the Argo UI. A replacement is skipped if it was abandoned during its first stage, `prepare`.
+    The details include the machine's name, its pool, and which optional steps (such as the soak) the Argo UI should
+    show for it. A replacement that was abandoned while it was still being prepared is skipped.
     """
     last = shown(_nodes(cluster, parameters))
     for seen in _polls(cluster, clock, journal, parameters):

@@ -36,7 +36,9 @@ OUTCOME_TIMEOUT = timedelta(minutes=2)
 LONGEST_SENTENCE = 4_000
 """The maximum number of characters of the status message that are stored."""
 LONGEST_COMMANDS = 8_000
-"""The maximum number of bytes of pause commands that are stored."""
+"""The size limit in bytes for the suggested commands that pause the rollout, which are stored in the Lease with the
+run's result.
+"""
 OUTCOME_RETRY = 5.0
 """The seconds between attempts to store the run's result."""
 

@@ -58,21 +58,20 @@ class WaitSession(LeaseSession):
         self._store_last(replace(self.ledger(poll), progress=handed_back(poll.memory, poll.snapshot.server_time)))
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
-        """Return the run's result to store in the Lease.
+        """Return the run's result to store in the Lease, without the pools' `metadata.generation` values.
 
-        A run that ends while it is only waiting does not count as a failed rollout, so the next run should not need
-        `--acknowledge`. The result therefore omits the pools' `metadata.generation` values, which the next run would
-        use to detect that it repeats a failed rollout.
+        The next run would use those values to detect that it repeats a failed rollout, and would then require
+        `--acknowledge`. A run that ends while it is only waiting should not count as a failed rollout.
         """
         outcome = super()._outcome(poll, result)
         return replace(outcome, generations={}) if result else outcome
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Fetch the run's own Workflow. If it is waiting for an approval, arrange to withdraw that request when this step
-    exits.
+    """Fetch the run's own Workflow, and arrange for its pending approval request, if any, to be cancelled when this
+    step exits.
 
-    The request is not withdrawn if Argo will retry the step, or if the step accepts an approval before it exits.
+    The request is not cancelled if it has been approved by then, or if Argo will retry the step.
     """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))
@@ -82,9 +81,10 @@ def own_workflow(poller: Poller) -> Object:
 
 
 def waiting_scope(workflow: Object) -> Scope:
-    """Return the Workflow step that asked to suspend the run: `control-plane` or `workers`.
+    """Return which Workflow step requested that the run be suspended: `control-plane` or `workers`.
 
-    This is read from the Workflow, not from the Lease, because the step may have asked before it acquired the Lease.
+    The answer comes from the Workflow and not from the Lease, because a step can request this before it holds the
+    Lease.
     """
     asked = any(step.name == Scope.WORKERS and output(step.node, SUSPEND) for step in read_steps(workflow))
     return Scope.WORKERS if asked else Scope.CONTROL_PLANE

@@ -74,10 +74,10 @@ The run sends a dry-run write to the RolloutPermit, and an active policy rejects
 continues with the resourceVersion of the RolloutPermit that the policy sees, and a full stop.
 """
 GATES_SPEC = " It ties each permit to a spec."
-"""A sentence by which the installed admission policy shows that it supports the RolloutPermit's `status.currentSets`.
+"""A sentence that shows that the installed admission policy supports the RolloutPermit field `status.currentSets`.
 
-To test that the policy is active, this tool sends a dry-run write that the policy always rejects. The sentence is
-appended to that rejection message.
+This tool tests the policy with a dry-run write, which an active policy always rejects. A policy that supports the field
+appends this sentence to its rejection message.
 """
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
 """Text that the admission policy adds to its reply to a dry-run write if it also blocks Machine deletions that have no

@@ -15,8 +15,8 @@ It runs in parallel with the step `control-plane` or `workers`.
 ROUND = "round"
 """The name of the Argo Steps template that runs one machine's hooks and displays its replacement in the Argo UI.
 
-Two other things have the same name. One is the subcommand that the template's pods run. The other is a global Workflow
-output, which is set to make the loop over the machines run one more iteration.
+It is also the name of the subcommand that the template's pods run, and of a global Workflow output. Setting that output
+makes the Workflow's loop continue with one more machine.
 """
 MACHINE = "machine"
 """The name of the Argo Steps template that runs one machine's hooks and displays the progress of its replacement.

@@ -7,10 +7,10 @@ APPROVAL lasts until a person resumes the Workflow. WINDOW occurs only in Workfl
 project.
 """
 WAIT, WAITING = "wait", "waiting"
-"""Two Argo names that are used while a run waits, for example for an approval.
+"""The names of an Argo step and an Argo Steps template that run while a run waits, such as for an approval.
 
-WAIT is the step that keeps monitoring the cluster. WAITING is the Steps template that runs two things in parallel: that
-step, and the Suspend template for the approval.
+The step WAIT keeps monitoring the cluster. The template WAITING runs that step in parallel with the Suspend template
+for the approval.
 """
 CONTINUE = "continue"
 """The name of the Workflow step that resumes rolling out the control plane or the workers after a suspension."""
@@ -25,5 +25,6 @@ INDEFINITE = "indefinite"
 RELEASED = "released"
 """The name of the output parameter with which the `wait` step cancels a pending request for approval.
 
-Its value is the ID of the request's Argo node. That node then ends without counting as approved.
+The step sets it to the ID of the Argo Suspend node that is waiting for the approval. That node then ends, which does
+not count as an approval.
 """

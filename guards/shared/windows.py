@@ -59,7 +59,7 @@ def _later(begin: datetime, time: timedelta) -> datetime:
 
 
 def parse_window(text: str) -> Window:
-    """Parse one maintenance window. Raises ValueError with the expected format."""
+    """Parse one maintenance window. If it is invalid, raise a ValueError that explains what is wrong."""
     try:
         return _window(re.sub(r" ?([,-]) ?", r"\1", " ".join(text.split())).split())
     except ValueError as error:

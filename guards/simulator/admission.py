@@ -61,7 +61,10 @@ class Admission:
         return self.frozen or next(arrived, Revision(0, 0, None))
 
     def admits_leaving(self, machine: MachineRecord) -> bool:
-        """Return whether the provider may set the etcd-leaving or update-in-progress annotation on this Machine."""
+        """Return whether the admission policy lets the provider take this control-plane Machine out of service.
+
+        The provider does that by setting the Machine's etcd-leaving or update-in-progress annotation.
+        """
         updating = machine.conditions.get("Updating")
 
         def is_unspent(entry: Object) -> bool:

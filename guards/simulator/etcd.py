@@ -38,10 +38,9 @@ class Loss:
     voters: frozenset[str]
     up: frozenset[str]
     taken: frozenset[str]
-    """The Machine UIDs of the etcd voters that went down because their healthy machine was rebooted or deleted through
-    an API.
+    """The Machine UIDs of the etcd voters that were healthy until an API client rebooted or deleted them.
 
-    Includes those that have since been removed from etcd.
+    This includes voters that have since been removed from etcd.
     """
 
 
@@ -157,10 +156,10 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Return whether reboots and deletes requested through the API are to blame for etcd's loss of quorum.
+        """Return whether etcd lost its quorum because of reboots and deletes that were requested through the API.
 
-        They are if etcd would have kept its quorum with the healthy members that they took down. If `uids` is not
-        empty, only reboots and deletes of those Machines are considered.
+        This is true if etcd would have kept its quorum had those requests not taken healthy members down. If `uids` is
+        not empty, only requests for those Machines are considered.
         """
         if self.loss is None:
             return False

@@ -14,7 +14,11 @@ def stop_etcd(world: World, name: str) -> None:
 
 
 def leave_etcd(world: World, name: str) -> None:
-    """Remove the etcd member but keep the Machine, as when CACPPT's delete fails after the leave (CACPPT #237)."""
+    """Remove the machine's etcd member but keep the Machine.
+
+    This happens in reality if the Talos control-plane provider removes the member and then fails to delete the Machine
+    (CACPPT #237).
+    """
     left = world.etcd.leave(named(world, name))
     assert left, f"{name} cannot leave etcd now: {world.etcd.members}"
     world.poke(world.control_plane)

@@ -74,7 +74,7 @@ class Fault:
     hung: bool = False
     """True if the scenario first makes a new machine hang, and then injects this fault as well.
 
-    The field `summary` does not mention the hang. The property `story` does.
+    The fault's full description (`story`) mentions the hang, but its `summary` does not.
     """
     replicas: int = 0
     """The number of machines that the pool must have, or 0 for any number."""
@@ -87,7 +87,7 @@ class Fault:
     def label(self) -> str:
         """Return the fault's summary, followed by its rule ID if it has one.
 
-        Unlike the property `story`, this text leaves out that the scenario may begin with a hung machine.
+        Some scenarios begin with a hung machine. This text omits that, while the property `story` includes it.
         """
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
@@ -114,9 +114,10 @@ def in_etcd(world: World, name: str) -> Callable[[], bool]:
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
     """Make the named machine hang after it registers its Node: it keeps booting and never becomes Ready.
 
-    The machine is also taken out of etcd. Otherwise the rollout would not stall, because the real provider continues
-    even if an etcd member's Node is not Ready. If `heals` is true, a reboot fixes the machine; if not, only a new
-    Machine does.
+    If `heals` is true, a reboot fixes the machine. Otherwise only a new Machine does.
+
+    The machine is also taken out of etcd, to make the rollout stall. The real provider would carry on if only the Node
+    were not Ready.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
     world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))

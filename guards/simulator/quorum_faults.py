@@ -14,9 +14,9 @@ from guards.simulator.timing import NEVER
 
 
 def _beside(lever: Callable[..., None], *more: str) -> Twist:
-    """Return a second fault for a scenario in which one control-plane machine hangs.
+    """Return an extra fault for a scenario in which one control-plane machine already hangs.
 
-    The fault breaks etcd on another control-plane machine, by calling the function `lever` for that machine.
+    The extra fault breaks etcd on a different control-plane machine. `lever` is the function that breaks it.
     """
     return lambda stage: partial(lever, stage.world, stage.neighbour, *more)
 

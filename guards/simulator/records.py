@@ -36,7 +36,11 @@ class Template:
 
     version: str
     config: str
-    """Workers: name of the TalosConfigTemplate. Control plane: revision of the inline Talos configuration."""
+    """The identifier of the machine's Talos configuration.
+
+    For a worker, it is the name of the TalosConfigTemplate. For a control-plane machine, it is the revision of the
+    inline configuration.
+    """
     infrastructure: str
     """Name of the infrastructure machine template."""
     extension: str = field(default="", repr=False)
@@ -151,7 +155,7 @@ class Apid:
     """True if the machine's etcd member reports no leader."""
     etcd_errors: tuple[str, ...] = ()
     unlisted: str = ""
-    """Name of the Machine that is missing from this machine's etcd member list."""
+    """The name of a Machine to leave out when this machine lists the etcd members. Empty to list them all."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

@@ -32,9 +32,9 @@ def broken(stage: Stage) -> None:
 
 
 def hung(twist: Twist, minutes: float = 1) -> Callable[[Stage], None]:
-    """Return a fault in which the new machine hangs, and a second fault, `twist`, is injected later.
+    """Return a simulated fault that makes the new machine hang and later injects a second fault, `twist`.
 
-    `minutes` is the delay between the registration of the machine's Node and the second fault.
+    The second fault occurs `minutes` minutes after the machine's Node has registered.
     """
 
     def strike(stage: Stage) -> None:
@@ -65,9 +65,9 @@ def _down_before(stage: Stage) -> None:
 
 
 def _unreachable(stage: Stage) -> None:
-    """Simulate a new machine that hangs, together with an outage of the management cluster's API.
+    """Simulate a new machine that hangs, and an outage of the management cluster's API at the same time.
 
-    The outage ends 30 s after the machine has been down for long enough to count as stuck.
+    The API comes back 30 s after the machine has been down for `stuckAfter`, the time after which it counts as stuck.
     """
     heals(stage)
     away = min(stage.stuck_after, 8 * 60)
@@ -104,7 +104,11 @@ def _lease_taken(stage: Stage) -> Callable[[], None]:
 def _fault(
     name: str, rule: str, summary: str, strike: Callable[[Stage], object], expected: Exit = Exit.TIMED_OUT
 ) -> Fault:
-    """Build a fault with a hung replacement machine. By default remediation is blocked and the run times out."""
+    """Build a simulated fault in which a new machine hangs while remediation is enabled.
+
+    `expected` is the exit code that the run should end with. It defaults to a timeout, which is the outcome if a safety
+    rule blocks the remediation.
+    """
     return Fault(name, summary, expected, strike, rule, remediates=True, hung=True)
 
 

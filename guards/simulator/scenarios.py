@@ -71,7 +71,9 @@ def _nothing(world: World) -> None:
 
 
 def _workers(strike: Callable[[Stage], None]) -> Callable[[Simulation], None]:
-    """Return a setup function that upgrades the workers and injects the fault `strike`."""
+    """Return a scenario's setup function, which starts an upgrade of the workers and then calls `strike` to inject a
+    fault.
+    """
 
     def prepare(world: Simulation) -> None:
         world.change(WORKERS, version=NEW_VERSION)

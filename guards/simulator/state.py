@@ -40,7 +40,7 @@ class State(ABC):
         self.admission = Admission(lambda: self.engine.seconds)
         self.provider = SIDEROLABS
         self.provider_down = False
-        """True while the community provider is stopped and does not reconcile."""
+        """True while the simulated sidero-community control-plane provider is stopped and does not reconcile."""
         self.broken: set[str] = set()
         """Names of existing or future Machines that a reboot does not fix."""
         self.virtual: dict[str, str] = {}

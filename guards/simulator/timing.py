@@ -17,7 +17,7 @@ class Timings:
     notice: Range
     """Time from a change of the Machine object to the Machine controller's first update of it."""
     bootstrap: Range
-    """Time from the Machine controller's first update of a new Machine until its bootstrap data is ready."""
+    """Time from when the Machine controller first updates a new Machine until the Machine's bootstrap data is ready."""
     provision: Range
     """Time from the assignment of a free server until the infrastructure is ready (power on, install)."""
     boot: Range
@@ -75,8 +75,8 @@ METAL = Timings(
 )  # fmt: skip
 """Bare-metal timings: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
 
-A new Node is Ready within 40 s, while removing the next control-plane machine takes at least 60 s. This margin keeps
-two replicas from being unavailable at once.
+A new Node is Ready within 40 s, and removing the next control-plane machine takes at least 60 s. So the new machine is
+Ready before the next one is gone, and two replicas are not unavailable at the same time.
 """
 
 LAB = Timings(
@@ -105,7 +105,10 @@ class Plan:
     reboot: float
 
     def healed(self, fresh: "Plan") -> "Plan":
-        """Return a copy in which boot steps set to NEVER take their duration from `fresh`."""
+        """Return a copy of these durations in which the machine no longer hangs during boot.
+
+        Each boot step with an infinite duration (NEVER) takes its duration from `fresh`.
+        """
         steps = ("boot", "settle", "ready")
         return replace(self, **{step: getattr(fresh, step) for step in steps if getattr(self, step) == NEVER})
 

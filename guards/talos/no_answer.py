@@ -32,7 +32,10 @@ _REFUSALS = {
     "ACCESS_DENIED": "access denied",
     "DECRYPT_ERROR": "its signature is wrong",
 }
-"""Suffix of OpenSSL's name for a TLS alert -> why the machine rejected the client certificate (RFC 8446, 6.2)."""
+"""Maps each TLS alert to the reason why the machine rejected the client certificate (RFC 8446, 6.2).
+
+The keys are the endings of OpenSSL's names for the alerts.
+"""
 _OTHER_TLS = ("PROTOCOL_VERSION", "HANDSHAKE_FAILURE", "NO_APPLICATION_PROTOCOL")
 """TLS alerts from a server with an older TLS version or without HTTP/2, which cannot be a Talos machine."""
 

@@ -29,10 +29,9 @@ _TELLING = (
 )
 """The reasons why a Talos query can fail, in order of precedence.
 
-A machine can fail differently at each of its addresses. The reason that comes first in this tuple is then reported. So
-a machine is UNREACHABLE only if it was queried and responded at none of its addresses.
-
-Two kinds of address are ignored: one at which an unrelated host responds, and one to which there is no route (IPv6).
+If a machine fails for different reasons at different addresses, the reason listed first here is reported. So a machine
+is UNREACHABLE only if it was queried and none of its addresses responded. An address is ignored if an unrelated host
+responds there, or if there is no route to it (IPv6).
 """
 
 
@@ -64,10 +63,10 @@ class _Asked:
     async def found(self) -> Found:
         """Query all addresses of the target machine in parallel, and return one result.
 
-        Return the machine's own response if there is one. Otherwise return a failure, and only as a last resort a
-        response from a different machine. When a machine hangs, its virtual IP moves to another machine, whose response
-        must not hide the failure. The queries run in parallel so that waiting for that other machine cannot use up the
-        timeout.
+        The order of preference is: the machine's own response, a failure, a response from a different machine.
+
+        When a machine hangs, its virtual IP moves to another machine. That other machine's response must not hide the
+        failure. The queries run in parallel so that waiting for it cannot use up the timeout.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]

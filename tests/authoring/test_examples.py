@@ -45,7 +45,7 @@ def test_example_with_custom_hera_steps_adds_them_as_hooks_to_the_generated_work
 
 
 @pytest.mark.thorough
-def test_example_script_for_custom_steps_warns_and_adds_no_hooks_in_watch_mode(
+def test_example_script_that_adds_hooks_skips_them_with_a_warning_in_watch_mode(
     repository: Path, tmp_path: Path
 ) -> None:
     site = yaml.safe_load((repository / "rollout.yaml").read_text()) | {"enforce": False}
@@ -58,7 +58,7 @@ def test_example_script_for_custom_steps_warns_and_adds_no_hooks_in_watch_mode(
 
 
 @pytest.mark.thorough
-def test_example_from_an_earlier_release_adds_its_steps_and_leaves_the_rest_of_the_template_unchanged(
+def test_custom_steps_example_of_an_earlier_release_changes_the_workflow_template_only_by_adding_steps(
     inserted_steps: str, template: dict[str, Any]
 ) -> None:
     built, added = yaml.safe_load(inserted_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())

@@ -40,7 +40,9 @@ def test_install_example_applies_every_folder_and_passes_verify(example: str, tr
     assert {"WorkflowTemplate", "Sensor", "EventSource", "Role", "MachineDeployment", "TalosControlPlane"} <= applied
 
 
-def test_flux_example_uses_ssa_merge_so_pause_annotation_survives(tree: Callable[[str], Tree]) -> None:
+def test_flux_example_sets_the_apply_policy_merge_so_that_flux_keeps_a_pools_pause_annotation(
+    tree: Callable[[str], Tree],
+) -> None:
     policy = {
         item.kind: item.root.text("metadata", "annotations", "kustomize.toolkit.fluxcd.io/ssa")
         for _, item in tree("Flux").applied

@@ -144,14 +144,14 @@ def test_config_file_with_a_valid_health_check_loads_without_error(tmp_path: Pat
     assert [each.name for each in loaded(tmp_path, check).checks] == ["a"]
 
 
-def test_checks_require_enforce_mode_and_unique_names(tmp_path: Path) -> None:
+def test_config_fails_to_load_if_health_checks_are_set_outside_enforce_mode_or_share_a_name(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=r"checks: .*enforce"):
         loaded(tmp_path, query(), enforce=False)
     with pytest.raises(SiteError, match=r"clusters\[0\].checks\[0\].name"):
         loaded(tmp_path, query(), checks=[objects()])
 
 
-def test_all_checks_are_exported_and_only_control_plane_and_workers_steps_mount_their_secrets(tmp_path: Path) -> None:
+def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_workers_steps(tmp_path: Path) -> None:
     text = "object.metadata.name != '{{workflow.name}}'"
     site = loaded(
         tmp_path,
@@ -201,7 +201,7 @@ def test_skip_for_repair_option_of_a_check_is_passed_to_the_workflow_step(tmp_pa
     assert [(each.skip_for_repair, each.stable_seconds) for each in checks] == [(False, 60), (True, 0)]
 
 
-def test_decoding_a_health_check_fails_if_skip_for_repair_is_not_a_boolean() -> None:
+def test_parsing_a_health_check_fails_if_its_skip_for_repair_option_is_not_a_boolean() -> None:
     row = {"name": "a", "stable_seconds": 0, "source": {"url": "u", "query": "q"}, "skip_for_repair": "false"}
     with pytest.raises(ValueError, match="skip_for_repair of check a"):
         decode(json.dumps([row]))

@@ -14,7 +14,7 @@ from tests.kube.api.faulty import Faulty, failure, reply, reset
 from tests.talos.pki import Authority
 
 
-def test_all_objects_of_all_pages_must_pass(source: Source) -> None:
+def test_check_passes_only_if_every_object_on_every_page_of_the_list_passes(source: Source) -> None:
     evaluate = source.evaluator(volumes(selector="tier in (a, b)"))
     source.script = [listing(volume("a"), token="next"), listing(volume("b"))]
     assert evaluate().state is State.PASSING

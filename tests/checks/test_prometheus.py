@@ -68,7 +68,7 @@ M3_LIMITED = '{"Series":1,"Datapoints":1,"TotalSeries":3,"Limited":true}'
         ({}, {"m3-returned-data-limited": M3_LIMITED}, "m3-returned-data-limited"),
     ],
 )
-def test_check_fails_on_partial_query_result_and_names_the_field_or_header_that_flags_it(
+def test_health_check_fails_if_the_prometheus_response_is_marked_as_partial(
     source: Source, fields: dict, headers: dict, marker: str
 ) -> None:
     source.secrets["prom", "ca.crt"] = AUTHORITY.crt
@@ -113,7 +113,9 @@ def test_redirect_is_not_followed_and_its_body_is_not_reported(source: Source, c
     assert (outcome.state, len(source.seen), TOKEN in outcome.seen) == (State.UNKNOWN, 1, False)
 
 
-def test_token_echoed_in_server_error_is_not_reported(source: Source, check: PrometheusCheck) -> None:
+def test_check_result_omits_the_bearer_token_if_the_server_repeats_it_in_an_error(
+    source: Source, check: PrometheusCheck
+) -> None:
     source.script = [reply(401, {"status": "error", "error": f"invalid token {TOKEN}"})]
     assert TOKEN not in source.evaluator(check)().seen
 

@@ -91,7 +91,7 @@ def passes(name: str, found: dict) -> bool:
     ("annotations", "passing"),
     [({"cnpg.io/hibernation": "on"}, True), ({"cnpg.io/hibernation": "off"}, False), ({"other": "on"}, False)],
 )
-def test_documented_postgres_check_passes_without_ready_instances_only_if_cluster_is_hibernated(
+def test_documented_postgres_check_tolerates_zero_ready_instances_when_the_database_is_hibernated(
     annotations: dict, passing: bool
 ) -> None:
     cluster = {"metadata": {"annotations": annotations}, "spec": SPEC, "status": {"phase": HEALTHY}}

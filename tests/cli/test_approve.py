@@ -102,7 +102,7 @@ def watch(lab: Enforced, key: str, suspend: str, reason: str) -> None:
     lab.person.update(WORKFLOW, "argo", stored(lab) | {"status": {"phase": "Running", "nodes": nodes}})
 
 
-def test_approve_command_grants_the_approval_while_the_run_keeps_monitoring_the_cluster(lab: Enforced) -> None:
+def test_approve_command_approves_a_suspended_run_whose_monitoring_step_is_still_running(lab: Enforced) -> None:
     key = suspend(lab)
     watch(lab, key, "indefinite", "held [approval]")
     faults.not_ready(lab.person, lab.outdated(FIRST)[0])

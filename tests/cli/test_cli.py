@@ -17,7 +17,7 @@ COMMANDS = ("init", "export", "submit", "plan", "rehearse", "verify", "doctor", 
 
 
 @pytest.mark.parametrize("command", [(), *((name,) for name in COMMANDS)])
-def test_help_shows_exit_codes_and_examples_of_existing_commands(run: Run, command: tuple[str, ...]) -> None:
+def test_help_of_every_command_shows_exit_codes_and_usage_examples(run: Run, command: tuple[str, ...]) -> None:
     result = run(*command, "--help")
     assert result.exit_code == 0
     examples = [line.split("capi-rollout ")[1] for line in result.stdout.splitlines() if "  capi-rollout " in line]

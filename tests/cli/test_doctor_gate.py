@@ -111,7 +111,7 @@ def test_doctor_names_each_broken_part_of_enforce_mode_setup(doctor: Run, cluste
 
 
 @pytest.mark.parametrize(("writes_since", "code"), [(0, 3), (1, 0)])
-def test_doctor_fails_for_a_gate_override_only_while_the_override_is_unused(
+def test_doctor_fails_while_a_gate_override_is_unused_and_passes_once_it_is_used(
     doctor: Run, cluster: Installation, writes_since: int, code: int
 ) -> None:
     _, sets = cluster.answer("GET", "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machinesets", None)

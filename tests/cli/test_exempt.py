@@ -65,7 +65,9 @@ def test_gate_open_rejects_exempt_pool(lab: Enforced, pool: str) -> None:
 
 
 @pytest.mark.parametrize(("pool", "paused"), [(CP, True), (SECOND, False)])
-def test_brake_names_the_exempt_pool_that_it_skips(lab: Enforced, pool: str, paused: bool) -> None:
+def test_brake_command_does_not_pause_an_exempt_worker_pool_and_reports_that_it_is_exempt(
+    lab: Enforced, pool: str, paused: bool
+) -> None:
     exempt(lab, pool)
     done = lab.cli("brake", "--yes")
     assert (PAUSED_ANNOTATION in lab.person.pool(pool).annotations, "exempt" in done.stderr) == (paused, not paused)
@@ -73,7 +75,7 @@ def test_brake_names_the_exempt_pool_that_it_skips(lab: Enforced, pool: str, pau
 
 @pytest.mark.parametrize("others", [True, False])
 @pytest.mark.parametrize("strategy", [{"strategy": "OnDelete"}, {"max_surge": 1}])
-def test_plan_predicts_whether_a_run_will_refuse_a_pool_that_uses_on_delete_or_max_surge_1(
+def test_plan_predicts_the_runs_result_for_a_pool_with_an_unsupported_rollout_strategy(
     lab: Enforced, strategy: dict[str, Any], others: bool
 ) -> None:
     for name, value in strategy.items():
@@ -145,7 +147,9 @@ def test_doctor_warns_about_exemption_for_nonexistent_machine_deployment(run: Ru
 
 
 @pytest.mark.usefixtures("installed")
-def test_doctor_reports_exemption_in_policy_but_not_in_config(run: Run, folder: Path) -> None:
+def test_doctor_fails_if_the_admission_policy_exempts_a_pool_that_the_config_file_does_not(
+    run: Run, folder: Path
+) -> None:
     write_site(folder, machineDeployments=["homelab-workers"])
     result, seen = problems(run)["admission-gate"]
     assert (result, "exempts control-plane" in seen) == ("bad", True)

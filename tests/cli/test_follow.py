@@ -94,7 +94,7 @@ def test_control_characters_in_run_message_are_not_printed(on: Run, api: FakeApi
     assert all(char.isprintable() or char == "\n" for char in told)
 
 
-def test_wait_reads_result_from_compressed_nodes(on: Run, api: FakeApi) -> None:
+def test_submit_wait_reads_the_result_of_a_workflow_whose_status_argo_has_compressed(on: Run, api: FakeApi) -> None:
     nodes = gzip.compress(json.dumps(BREACH["nodes"]).encode())
     api.course = [{**BREACH, "nodes": None, "compressedNodes": b64encode(nodes).decode()}]
     assert on("submit", "--wait").exit_code == 3

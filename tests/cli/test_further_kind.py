@@ -49,7 +49,7 @@ def test_rbac_trigger_and_policy_are_exported_for_new_control_plane_kind(done: d
     assert "pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme" in policy
 
 
-def test_doctor_recognizes_an_added_control_plane_kind_and_reports_its_providers_wrong_service_account(
+def test_doctor_reports_a_wrong_service_account_for_the_provider_of_a_newly_added_control_plane_kind(
     done: dict[str, Any],
 ) -> None:
     rows = json.loads(done["doctor"]["stdout"])["checks"]

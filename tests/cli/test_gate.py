@@ -49,7 +49,7 @@ def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab:
 
 
 @pytest.mark.thorough
-def test_gate_open_removes_a_control_plane_machine_only_once_the_provider_picks_it_as_the_next_to_go(
+def test_gate_open_for_one_control_plane_machine_has_no_effect_until_the_provider_picks_that_machine(
     lab: Enforced,
 ) -> None:
     lab.commit(CP)
@@ -94,7 +94,7 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
 
 
 @pytest.mark.thorough
-def test_override_cancelled_by_gate_close_removes_no_machine_but_briefly_counts_against_the_budget(
+def test_gate_close_cancels_an_unused_override_so_that_no_machine_is_removed(
     lab: Enforced,
 ) -> None:
     lab.commit(FIRST, SECOND)

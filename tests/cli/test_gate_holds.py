@@ -77,7 +77,7 @@ def test_gate_open_command_lets_several_broken_workers_be_removed_one_by_one(lab
     assert (lab.outdated(FIRST), len(lab.outdated(SECOND))) == ([healthy], 1)
 
 
-def test_gate_open_for_a_broken_worker_does_not_unblock_a_broken_worker_in_another_machine_set(lab: Enforced) -> None:
+def test_opening_the_gate_for_one_broken_worker_does_not_open_it_for_one_in_another_machine_set(lab: Enforced) -> None:
     lab.commit(FIRST)
     open_gate(lab, f"{FIRST}-1")
     lab.person.advance(HOURS)
@@ -96,7 +96,7 @@ def test_gate_open_for_a_broken_worker_does_not_unblock_a_broken_worker_in_anoth
 
 
 @pytest.mark.parametrize("polling", [True, False])
-def test_gate_close_lifts_the_block_on_new_machine_sets_only_if_the_run_has_stopped_polling(
+def test_gate_close_allows_new_machine_sets_again_only_if_the_run_that_blocked_them_is_dead(
     lab: Enforced, polling: bool
 ) -> None:
     lab.commit(FIRST)

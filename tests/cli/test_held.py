@@ -84,7 +84,7 @@ def test_status_reports_the_gate_as_unverified_if_the_user_lacks_the_permission_
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 
 
-def test_status_warns_about_a_permit_that_stays_unused_for_longer_than_controller_back_off_explains(
+def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_normal_back_off(
     lab: Enforced,
 ) -> None:
     apply(lab, syncPeriod="1m")
@@ -118,7 +118,7 @@ def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_
 
 
 @pytest.mark.thorough
-def test_reason_shown_for_a_blocked_pool_depends_on_whether_the_active_run_rolls_out_that_pool(lab: Enforced) -> None:
+def test_status_explains_that_a_pool_is_blocked_because_the_active_run_does_not_cover_it(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.commit(SECOND)
@@ -149,7 +149,7 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
 
 
 @pytest.mark.thorough
-def test_cli_suggests_gate_open_and_not_submit_when_more_machines_are_down_than_the_budget_allows(
+def test_cli_suggests_the_gate_open_command_instead_of_a_new_run_if_too_many_machines_are_down(
     lab: Enforced,
 ) -> None:
     lab.commit(FIRST)

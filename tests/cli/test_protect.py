@@ -38,7 +38,7 @@ def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
         ({}, {"enforce": True, "clusterApiUser": "a' || true"}, "clusterApiUser.*a Kubernetes user name"),
     ],
 )
-def test_loading_the_config_fails_for_protect_without_enforce_or_for_an_invalid_cluster_api_user(
+def test_config_with_invalid_pool_protection_settings_fails_to_load(
     tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str
 ) -> None:
     with pytest.raises(SiteError, match=problem):

@@ -76,7 +76,7 @@ GATED_DELETE: dict[str, tuple[Callable[[Installation], object], str]] = {
 
 
 @pytest.mark.parametrize("case", GATED_DELETE)
-def test_doctor_verifies_that_policy_gates_deletes_by_provider_service_account(
+def test_doctor_checks_that_the_gate_covers_machine_deletions_by_the_control_plane_provider(
     run: Run, community: Installation, case: str
 ) -> None:
     change, expected = GATED_DELETE[case]
@@ -95,7 +95,7 @@ def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_inst
 
 
 @pytest.mark.parametrize(("account", "written"), [("default", None), ("own", "cacppt-system/own")])
-def test_init_writes_provider_and_non_default_service_account(
+def test_init_writes_the_control_plane_provider_and_its_custom_service_account_to_the_config_file(
     run: Run, community: Installation, folder: Path, account: str, written: str | None
 ) -> None:
     pod(community)["serviceAccountName"] = account
@@ -117,7 +117,7 @@ def test_init_sets_up_only_workers_for_unsupported_control_plane_kind(
 
 
 @pytest.mark.parametrize("command", ["status", "plan", "brake --yes", "rehearse --from-cluster"])
-def test_commands_name_unsupported_control_plane_kind(
+def test_cli_commands_print_the_kind_of_the_control_plane_if_it_is_unsupported(
     run: Run, community: Installation, folder: Path, command: str
 ) -> None:
     offline(run, folder, "other")
@@ -142,7 +142,7 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
 
 
 @pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 3), ("other", 3)])
-def test_rehearse_simulates_the_community_talos_provider_but_exits_3_for_kubeadm_or_other_providers(
+def test_rehearse_supports_the_community_talos_provider_and_refuses_providers_that_are_not_talos(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:
     offline(run, folder, provider)

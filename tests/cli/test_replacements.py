@@ -103,7 +103,7 @@ def test_status_stops_listing_a_finished_replacement_even_if_its_workflow_was_de
     assert replacements(lab) == []
 
 
-def test_status_suggests_only_submitting_a_run_if_a_machine_was_deleted_between_runs(lab: Enforced) -> None:
+def test_status_suggests_submitting_a_run_if_a_machine_was_deleted_while_no_run_was_active(lab: Enforced) -> None:
     lab.commit(SECOND)
     assert supervise(lab, 120, lambda: True).exit == 0
     lab.person.drop_workflow(RUN)

@@ -13,7 +13,7 @@ from tests.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, not_foun
 from workflows.terminal.person import whoami
 
 
-def test_submitted_workflow_has_only_fields_allowed_by_strict_template_referencing(on: Run, api: FakeApi) -> None:
+def test_submitted_workflow_spec_contains_only_the_template_reference_and_the_arguments(on: Run, api: FakeApi) -> None:
     result = on("submit", "--scope", "workers", "--workers-timeout=90m", "--acknowledge", "--repair-after=20m")
     assert (result.exit_code, result.stdout) == (0, "workflow.argoproj.io/capi-homelab-x7k2p created\n")
     (body,) = api.posts()
@@ -117,7 +117,7 @@ def test_missing_kubeconfig_exits_with_code_2(run: Run) -> None:
     )
 
 
-def test_ambiguous_or_unknown_target_asks_for_the_cluster_option(on: Run, folder: Path) -> None:
+def test_submit_asks_for_the_cluster_option_if_it_cannot_tell_which_cluster_is_meant(on: Run, folder: Path) -> None:
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
     lab = site["clusters"][0] | {"name": "lab", "namespace": "labs"}
     twin = lab | {"namespace": "others"}

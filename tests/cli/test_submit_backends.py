@@ -94,7 +94,7 @@ def test_succeeded_workflow_without_a_report_step_counts_as_failed(server: FakeA
     assert wait(submit(SITE)).exit_code == 1
 
 
-def test_wait_can_be_called_again_after_timeout_and_uses_the_server_that_the_run_was_submitted_to(
+def test_wait_uses_the_server_that_the_run_was_submitted_to_even_if_the_environment_has_changed(
     server: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     server.course = [PENDING, DONE]
@@ -130,7 +130,7 @@ def test_http_redirect_from_argo_server_does_not_cause_a_second_workflow_creatio
     assert (run("submit").exit_code, len(argo.posts())) == (69, 1)
 
 
-def test_submit_via_argo_server_prints_its_url_and_says_that_the_watch_flag_needs_the_kubernetes_api(
+def test_submit_through_argo_server_warns_that_the_watch_flag_needs_the_kubernetes_api(
     argo: FakeArgoServer, run: Run
 ) -> None:
     argo.course = [PENDING, DONE]
@@ -166,7 +166,7 @@ def test_submit_uses_a_given_hera_service_instead_of_the_environment(
         wait(started)
 
 
-def test_hera_global_token_and_netrc_credentials_are_not_sent(
+def test_submit_does_not_send_heras_global_token_or_netrc_credentials_to_argo_server(
     argo: FakeArgoServer, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("ARGO_TOKEN")

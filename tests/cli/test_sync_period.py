@@ -69,7 +69,7 @@ def test_sync_period_flag_is_parsed_like_the_controller_does(
     assert detect([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
 
 
-def test_kubeadm_controllers_sync_period_is_considered_only_if_a_cluster_uses_kubeadm(cluster: Installation) -> None:
+def test_sync_period_detection_ignores_the_kubeadm_controller_if_no_cluster_uses_kubeadm(cluster: Installation) -> None:
     core = cluster.the("Deployment", CORE)
     kubeadm = copy.deepcopy(core)
     container(kubeadm).update(image="registry.k8s.io/cluster-api/kubeadm-control-plane-controller:v1.14.2", args=[])
@@ -112,7 +112,9 @@ def test_doctor_warns_if_configured_sync_period_is_shorter_than_the_controller_f
 
 
 @pytest.mark.thorough
-def test_doctor_reports_an_unreadable_sync_period_as_not_checked(cli: Run, cluster: Installation) -> None:
+def test_doctor_reports_not_checked_if_it_cannot_read_the_sync_period_of_a_cluster_api_controller(
+    cli: Run, cluster: Installation
+) -> None:
     container(cluster.the("Deployment", CORE))["args"] = ["--sync-period=soon"]
     assert [row["seen"].startswith("not checked: ") for row in warnings(cli)] == [True]
     cluster.remove("Deployment", CORE)

@@ -78,7 +78,7 @@ def closed_pipe() -> Iterator[IO[str]]:
         yield pipe
 
 
-def test_output_failure_tests_cover_every_cli_command_except_init() -> None:
+def test_every_cli_command_except_init_is_in_the_list_of_commands_tested_with_a_failing_stdout() -> None:
     """`init` is not covered, because it writes a file and prints nothing to stdout."""
     commands = {each.name or each.callback.__name__ for each in app.registered_commands if each.callback}
     assert commands - {"init"} == {line.split()[0] for line in SPEAKS if not line.startswith("-")}
@@ -176,7 +176,7 @@ def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: 
     assert "Next: kubectl --context mgmt auth whoami" in said
 
 
-def test_credentials_expiring_before_workflow_creation_are_not_reported_as_an_rbac_error(
+def test_submit_reports_http_401_as_refused_or_expired_credentials_and_not_as_an_rbac_error(
     ended: Run, api: FakeApi
 ) -> None:
     api.replies["POST", WORKFLOWS] = status(401, "Unauthorized")

@@ -89,7 +89,7 @@ def test_argo_server_shows_a_successful_run_with_its_title_custom_columns_links_
 @pytest.mark.parametrize(
     ("preflight", "phase", "code"), [(WELL, "Error", 0), (BADLY, "Failed", 3)], ids=["good", "bad"]
 )
-def test_failing_artifact_repository_does_not_change_the_exit_code(
+def test_exit_code_of_a_run_is_not_changed_by_a_failing_artifact_repository(
     server: Server, preflight: str, phase: str, code: int
 ) -> None:
     with store(server.management, 403) as repository:
@@ -111,7 +111,7 @@ def test_argo_retry_reruns_only_the_report_step_while_argo_resubmit_starts_a_new
 
 
 @pytest.mark.parametrize(("button", "reports"), [("stop", 1), ("terminate", 0)])
-def test_stop_and_terminate_both_fail_the_run_but_only_stop_runs_the_report(
+def test_report_step_runs_after_argo_stop_but_not_after_argo_terminate(
     server: Server, button: str, reports: int
 ) -> None:
     run = server.submit(template(server, LASTS))

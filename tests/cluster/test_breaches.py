@@ -37,7 +37,7 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
 
 
 @pytest.mark.plays.with_args(handover)
-def test_run_succeeds_and_logs_rule_g3_if_a_control_plane_machine_is_deleted_while_another_starts(
+def test_run_succeeds_if_a_control_plane_machine_is_deleted_while_the_new_one_is_still_starting(
     played: tuple[Run, Recording, str],
 ) -> None:
     run, seen, log = played
@@ -123,7 +123,7 @@ def no_grace(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(no_grace)
-def test_without_a_grace_period_deleting_a_machine_while_another_starts_violates_the_budget(played: Breach) -> None:
+def test_deleting_a_machine_while_another_starts_violates_the_budget_if_no_overlap_is_tolerated(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "control-plane", "notReady"))
 

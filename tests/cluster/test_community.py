@@ -110,7 +110,9 @@ def test_machine_is_outdated_if_its_talos_config_has_other_image_factory_setting
         assert differences(watching.poll(watching.kinds)) == set()
 
 
-def test_run_may_read_the_event_in_which_the_provider_says_that_etcd_quorum_delays_a_deletion(kubeconfig: Path) -> None:
+def test_run_detects_from_the_providers_event_that_a_deletion_is_delayed_to_protect_etcd_quorum(
+    kubeconfig: Path,
+) -> None:
     lab = Lab(kubeconfig)
     world = lab.simulated()
     world.change("homelab-cp", config="2")

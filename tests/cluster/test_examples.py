@@ -46,7 +46,7 @@ def with_own_steps(management: Management, lab: str) -> Run:
 
 
 @pytest.mark.plays.with_args(with_own_steps)
-def test_custom_steps_run_before_between_and_after_the_rollout_steps(played: Run) -> None:
+def test_example_workflow_runs_its_own_steps_before_between_and_after_the_rollout_steps(played: Run) -> None:
     assert played.phase == "Succeeded", played.message
     pods = [node for node in played.workflow()["status"]["nodes"].values() if node["type"] == "Pod"]
     order = [node["templateName"] for node in sorted(pods, key=lambda node: node["startedAt"])]

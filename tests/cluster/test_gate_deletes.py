@@ -88,19 +88,21 @@ def test_provider_delete_without_a_valid_permit_is_rejected(gate: Gate, name: st
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", ADMITTED_DELETES)
-def test_permitted_overridden_or_exempt_delete_is_admitted(gate: Gate, name: str, version: str) -> None:
+def test_admission_policy_allows_deleting_a_machine_that_has_a_permit_an_override_or_an_exemption(
+    gate: Gate, name: str, version: str
+) -> None:
     answer = ADMITTED_DELETES[name].play(gate, version)
     assert answer.code in (200, 202), answer.message
 
 
-def test_policy_that_gates_machine_deletes_also_denies_leaving_etcd_or_removing_a_worker_without_permit(
+def test_policy_that_gates_machine_deletes_still_requires_a_permit_to_leave_etcd_or_remove_a_worker(
     gate: Gate,
 ) -> None:
     assert {HELD[name].play(gate).code for name in ("leaving etcd", "removing a worker")} == {403}
     assert {ADMITTED[name].play(gate).code for name in ("other change of a machine", "set permit")} == {200}
 
 
-def test_response_to_a_dry_run_probe_shows_whether_the_gate_checks_machine_deletes(gate: Gate) -> None:
+def test_dry_run_write_to_the_rollout_permit_reveals_whether_the_gate_checks_machine_deletes(gate: Gate) -> None:
     talos = gate.send("PATCH", f"{path_of(gate.permits[1])}/status", {"status": {"probe": True}}, dry_run="All")
     assert [(each.code, GATES_DELETE in each.message) for each in (gate.probe(), talos)] == [(422, True), (422, False)]
 

@@ -62,7 +62,7 @@ def test_admission_policy_with_exempt_pools_has_no_cel_type_warnings(gate: Gate)
 
 
 @pytest.mark.parametrize(("exempted", "code"), [("control-plane", 200), ("workers", 403)])
-def test_kubeadm_delete_is_admitted_only_if_the_control_plane_is_exempt(
+def test_gate_allows_deleting_a_kubeadm_control_plane_machine_if_the_control_plane_is_exempt(
     management: Management, exempted: str, code: int
 ) -> None:
     with gated(management, provider="kubeadm", exempt=EXEMPTIONS[exempted][0]) as own:

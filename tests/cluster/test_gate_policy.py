@@ -235,7 +235,9 @@ def test_policy_admits_permitted_writes_overridden_writes_and_writes_that_need_n
 
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
-def test_removing_any_cel_clause_makes_the_policy_decide_a_test_request_wrongly(gate: Gate, name: str) -> None:
+def test_every_cel_clause_of_the_admission_policy_is_needed_to_admit_or_deny_some_request(
+    gate: Gate, name: str
+) -> None:
     (clause, replacement), text = CLAUSES[name], json.dumps(gate.policy)
     assert text.count(clause) == 1
     gate.apply(json.loads(text.replace(clause, replacement).replace("'capi-rollout gate", "'mutant capi-rollout gate")))
@@ -268,7 +270,7 @@ def test_rejection_message_ends_with_a_valid_submit_command(
     assert (verb, {name: given[name] for name in wanted}) == ("submit", wanted)
 
 
-def test_dry_run_write_that_tests_whether_the_policy_is_active_is_rejected_even_with_the_gate_open(gate: Gate) -> None:
+def test_admission_policy_rejects_the_dry_run_probe_even_while_an_override_opens_the_gate(gate: Gate) -> None:
     gate.set_status(override("Cluster/a"))
     assert gate.probe().code == 422
 
@@ -355,7 +357,9 @@ def test_runner_can_write_permit_status_but_not_cluster_api_or_gate_objects(gate
             assert f"cannot {verb} resource" in gate.send(method, path, {}, runner, dry_run="All").message
 
 
-def test_rejection_increments_the_metrics_that_the_alert_uses(gate: Gate, management: Management) -> None:
+def test_write_rejected_by_the_admission_policy_increments_the_metrics_that_the_alert_uses(
+    gate: Gate, management: Management
+) -> None:
     def counts() -> list[float]:
         binding = f'policy_binding="capi-rollout-gate.{gate.namespace}.b"'
         series = (
@@ -372,7 +376,7 @@ def test_rejection_increments_the_metrics_that_the_alert_uses(gate: Gate, manage
     assert (after[0] - before[0], after[1] > before[1]) == (1, True)
 
 
-def test_admission_policy_blocks_writes_only_for_the_cluster_whose_rollout_permit_is_missing(
+def test_missing_rollout_permit_blocks_writes_for_its_own_cluster_but_not_for_other_clusters(
     gate: Gate, management: Management
 ) -> None:
     with gated(management) as own:
@@ -390,7 +394,7 @@ def test_admission_policy_blocks_writes_only_for_the_cluster_whose_rollout_permi
 
 
 @pytest.mark.deep
-def test_disabling_the_gate_by_label_allows_removing_machine_finalizers_in_a_terminating_namespace(
+def test_machine_finalizers_in_a_terminating_namespace_can_be_removed_once_the_gate_is_disabled(
     management: Management,
 ) -> None:
     with gated(management) as own:
@@ -403,7 +407,7 @@ def test_disabling_the_gate_by_label_allows_removing_machine_finalizers_in_a_ter
 
 
 @pytest.mark.deep
-def test_watch_mode_and_gate_disabled_clusters_accept_writes_when_the_permit_crd_is_deleted(
+def test_deleting_the_permit_crd_does_not_block_clusters_in_watch_mode_or_with_the_gate_disabled(
     management: Management,
 ) -> None:
     with gated(management, f"copy-{uuid4().hex[:8]}.example.org") as own:

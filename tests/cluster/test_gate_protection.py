@@ -253,7 +253,9 @@ def test_deleting_a_protected_pool_or_scaling_it_down_beyond_the_budget_is_rejec
 
 
 @pytest.mark.parametrize("name", ADMITTED)
-def test_pool_deletion_or_scale_down_is_admitted_if_it_is_harmless_overridden_or_exempt(gate: Gate, name: str) -> None:
+def test_admission_policy_allows_a_harmless_overridden_or_exempt_pool_deletion_or_scale_down(
+    gate: Gate, name: str
+) -> None:
     answer = ADMITTED[name].play(gate)
     assert answer.code in (200, 202), answer.message
 
@@ -314,7 +316,7 @@ def test_pool_deletion_protection_lets_clusterctl_move_delete_the_pools(manageme
             until(lambda where=where: own.send("GET", where), 404)
 
 
-def test_policy_against_deleting_pools_takes_its_settings_from_the_rollout_permit_and_fails_closed(
+def test_pool_protection_policy_denies_deleting_a_pool_if_the_rollout_permit_is_missing(
     management: Management,
 ) -> None:
     with protected(management, {"controlPlane": True}) as own:

@@ -62,7 +62,7 @@ def test_starting_an_in_place_update_needs_no_permit_for_a_worker_or_an_rke2_con
 
 @pytest.mark.parametrize("entry", [permit, override])
 @pytest.mark.parametrize(("at", "code"), [(BEFORE, 403), (CHANGED, 403), (AFTER, 200)])
-def test_finished_in_place_update_invalidates_older_permits_and_overrides(
+def test_policy_ignores_a_permit_or_override_issued_before_the_machines_last_in_place_update_ended(
     gate: Gate, entry, at: str, code: int
 ) -> None:
     gate.create("Machine", "updated")

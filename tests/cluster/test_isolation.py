@@ -36,7 +36,7 @@ def local(management: Management) -> Management:
     return management
 
 
-def test_host_network_is_unchanged_by_creating_and_deleting_the_namespace() -> None:
+def test_creating_and_deleting_the_test_network_namespace_leaves_the_host_network_unchanged() -> None:
     namespace = NETNS.with_name(f"capi-rollout-test-{os.getpid()}")
     with network.outside():
         before = configuration()

@@ -221,7 +221,7 @@ def test_infrastructure_kind_unknown_to_the_api_server_is_not_reported_as_a_miss
     assert set(re.findall(r"\[([-a-z]+)\]", said)) == {"paused"}
 
 
-def test_preflight_refuses_a_shared_budget_when_both_control_plane_and_workers_are_outdated(
+def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_cluster_wide_budget(
     management: Management, talos: str
 ) -> None:
     """The Cluster is paused instead of its pools, because a paused pool does not count as rolling."""

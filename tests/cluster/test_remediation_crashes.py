@@ -176,7 +176,9 @@ def killed_and_the_delete_arrives_late(management: Management, lab: str) -> Dist
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(killed_and_the_delete_arrives_late)
-def test_delete_that_arrives_after_its_pod_was_killed_is_not_repeated(played: Disturbed) -> None:
+def test_machine_delete_is_not_repeated_if_the_request_arrives_after_the_sending_pod_was_killed(
+    played: Disturbed,
+) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
     assert played.deletes == [200]
     assert played.seen.worst("workers") == (1, 1)

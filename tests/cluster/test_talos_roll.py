@@ -116,7 +116,7 @@ def test_run_events_are_stored_in_the_workflow_and_match_the_replaced_count(play
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_second_run_after_a_finished_rollout_reports_converged_and_skips_both_pools(played: Rolled) -> None:
+def test_run_after_a_finished_rollout_succeeds_and_skips_the_control_plane_and_workers_steps(played: Rolled) -> None:
     run = played.second
     assert (run.phase, run.output("preflight", "decision")) == ("Succeeded", "converged")
     assert {node["type"] for step in ("control-plane", "workers") for node in run.nodes(step)} == {"Skipped"}

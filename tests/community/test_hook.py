@@ -39,7 +39,7 @@ def test_machine_whose_drain_is_blocked_is_still_reported_as_draining_after_30_m
     assert stages(world, 30 * MINUTE) == {"cp-2": "drain"}
 
 
-def test_machine_deletion_is_reported_as_waiting_for_quorum_until_a_stopped_etcd_member_is_repaired(
+def test_machine_deletion_is_reported_as_waiting_for_etcd_quorum_while_another_member_is_stopped(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -57,7 +57,7 @@ def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdu
     assert "cp-1" not in stages(world, MINUTE)
 
 
-def test_etcd_pre_terminate_hook_is_reported_as_stuck_later_than_usual_if_its_start_time_is_unknown(
+def test_etcd_pre_terminate_hook_with_an_unknown_start_time_is_reported_as_stuck_after_15_minutes(
     world: Simulation,
 ) -> None:
     community_faults.stop_provider(world)
@@ -70,7 +70,7 @@ def test_etcd_pre_terminate_hook_is_reported_as_stuck_later_than_usual_if_its_st
         assert stages(world) == {"cp-1": expected}
 
 
-def test_machine_is_reported_as_waiting_for_a_stopped_provider_and_not_for_etcd_quorum(
+def test_machine_deletion_is_reported_as_waiting_for_the_provider_while_the_provider_is_not_running(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -105,7 +105,7 @@ def test_deleting_machine_that_lacks_the_providers_pre_terminate_hook_blocks_oth
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 
-def test_without_access_to_events_a_wait_for_quorum_is_reported_only_as_waiting_for_the_etcd_hook(
+def test_deletion_blocked_by_etcd_quorum_is_reported_as_waiting_for_the_hook_if_events_are_unreadable(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -127,7 +127,9 @@ def test_machine_is_deleted_but_stays_an_etcd_member_if_the_etcd_hook_cannot_rea
     assert world.etcd.member_of(machine) is not None
 
 
-def test_providers_failed_preflight_check_is_reported_as_the_blocker(world: Simulation) -> None:
+def test_unhealthy_etcd_is_reported_as_the_reason_why_the_provider_does_not_continue_the_rollout(
+    world: Simulation,
+) -> None:
     world.once(lambda: world.machine("cp-1") is None, lambda: etcd_faults.stop_etcd(world, "cp-3"))
     world.advance(5 * MINUTE)
     snapshot = Observer(world, world, PARAMETERS).poll()

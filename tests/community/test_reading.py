@@ -65,7 +65,7 @@ def test_first_poll_after_a_provider_upgrade_detects_a_change_to_the_v1beta1_onl
         pytest.param(lambda world, observer: world.advance(5) or observer.poll(), id="the hook appears"),
     ],
 )
-def test_upgrade_to_the_community_talos_provider_is_detected_without_a_control_plane_spec_change(
+def test_upgrade_to_the_community_provider_is_detected_even_if_the_control_plane_spec_is_unchanged(
     poll: Callable[[Simulation, Observer], Snapshot],
 ) -> None:
     world, observer = observed()
@@ -74,7 +74,7 @@ def test_upgrade_to_the_community_talos_provider_is_detected_without_a_control_p
     assert control_plane(poll(world, observer)).provider == COMMUNITY
 
 
-def test_pool_state_is_unknown_if_the_control_plane_is_v1beta1_but_talos_configs_are_v1alpha3() -> None:
+def test_control_plane_is_assumed_outdated_if_it_is_v1beta1_while_its_talos_configs_are_v1alpha3() -> None:
     world, observer = observed()
     world.at_v1beta1 = {"TalosControlPlane"}
     snapshot = observer.poll()
@@ -82,7 +82,7 @@ def test_pool_state_is_unknown_if_the_control_plane_is_v1beta1_but_talos_configs
     assert is_outdated(snapshot, control_plane(snapshot))
 
 
-def test_talos_configs_are_read_at_v1alpha3_until_the_control_plane_is_also_served_at_v1beta1() -> None:
+def test_run_reads_talos_configs_with_the_old_api_version_until_the_control_plane_provider_is_upgraded() -> None:
     world, observer = observed(provider=COMMUNITY)
     for record in (world.control_plane, *world.machines(world.control_plane)):
         record.template = type(record.template)("v1.35.0", "1", "metal-1", extension="hidden at v1alpha3")

@@ -102,7 +102,7 @@ def test_stuck_machine_is_only_rebooted_if_the_provider_could_not_safely_remove_
 
 
 @pytest.mark.parametrize("seconds", range(5, 70, 10))
-def test_watch_mode_run_succeeds_if_the_provider_is_upgraded_mid_run_and_a_commit_uses_its_new_field(
+def test_watch_mode_run_succeeds_if_the_control_plane_provider_is_upgraded_during_the_run(
     seconds: int,
 ) -> None:
     cluster = Cluster("cp", enforce=False)

@@ -101,12 +101,12 @@ def test_run_fails_under_rule_g5_once_replicas_have_been_missing_for_three_polls
     assert rules(verdicts[-1]) == {"G5"}
 
 
-def test_missing_replicas_fail_the_run_only_at_the_third_poll_however_much_time_has_passed() -> None:
+def test_missing_replicas_must_be_seen_in_three_polls_before_they_fail_the_run() -> None:
     verdicts = watch(gap(0, 60, 61), parameters(), WORKERS)
     assert [v.exit for v in verdicts] == [None, None, Exit.REFUSED]
 
 
-def test_run_does_not_fail_for_a_missing_replica_if_its_machine_appears_between_two_short_absences() -> None:
+def test_run_survives_two_short_periods_with_a_missing_machine_if_they_are_not_consecutive() -> None:
     whole = snapshot(starting("w-4"), machine("w-5"), old("w-3"), at=after(20))
     verdicts = watch([*gap(0, 10), whole, *gap(30, 40, 50)], parameters(), WORKERS)
     assert all(v.exit is None for v in verdicts)

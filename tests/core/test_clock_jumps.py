@@ -60,7 +60,7 @@ def overlap(second: float, ahead: float) -> Snapshot:
 
 @EACH
 @pytest.mark.parametrize("moment", [20, 60, 119])
-def test_server_clock_jump_does_not_change_the_grace_period_for_two_control_plane_machines_being_down(
+def test_clock_jump_neither_shortens_nor_extends_how_long_two_control_plane_machines_may_be_down(
     jump: int, moment: int
 ) -> None:
     """A forward jump of the API server's clock does not shorten the grace period, and a backward jump does not extend
@@ -72,7 +72,7 @@ def test_server_clock_jump_does_not_change_the_grace_period_for_two_control_plan
 
 
 @EACH
-def test_clock_jump_does_not_extend_the_grace_period_for_two_control_plane_machines_being_down(jump: int) -> None:
+def test_two_control_plane_machines_down_for_too_long_fail_the_run_even_after_a_clock_jump(jump: int) -> None:
     before = at(-10, 0, old("cp-2"), starting("cp-4", created=after(-300)), old("cp-3"))
     verdicts = watch([before, *(overlap(s, jump) for s in (1, 60, 100, 122))], parameters(), CP)
     assert verdicts[-1].exit is Exit.REFUSED
@@ -122,7 +122,7 @@ def test_clock_that_keeps_jumping_for_ten_minutes_fails_the_run_with_code_4(size
     assert 20 <= len(verdicts) - 1 <= 22, "ten minutes after the first jump, at 30 s"
 
 
-def test_run_with_a_constantly_jumping_clock_fails_at_the_deadline_given_in_its_warning() -> None:
+def test_run_times_out_ten_minutes_after_the_api_server_clock_starts_jumping_back_and_forth() -> None:
     """The run times out exactly ten minutes after the API server's clock first jumps."""
     looks = [at(0, 0), *(at(60 * n, 60 * (n % 2)) for n in range(1, 12))]
     verdicts = watch(looks, parameters(), CP)
@@ -130,21 +130,21 @@ def test_run_with_a_constantly_jumping_clock_fails_at_the_deadline_given_in_its_
     assert any("12:11:00 UTC" in finding.text for finding in verdicts[-2].findings)
 
 
-def test_run_measures_the_age_of_objects_only_from_the_latest_jump_of_the_api_server_clock() -> None:
+def test_object_ages_are_counted_anew_after_each_jump_of_the_api_server_clock() -> None:
     memory = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
         memory = advance(memory, poll, parameters()).memory
     assert memory.ages_since == after(20)
 
 
-def test_run_times_out_if_the_server_clock_keeps_jumping_even_across_a_pod_restart() -> None:
+def test_repeated_jumps_of_the_api_servers_clock_do_not_prevent_a_run_from_timing_out() -> None:
     step = Step().see(at(0, 0), *(at(30 + 30 * n, 60 * (n % 2 == 0)) for n in range(10)))
     step.restart(330).see(*(at(331 + 30 * n, 60 * (n % 2 == 0)) for n in range(11)))
     assert Exit.TIMED_OUT in step.exits
 
 
 @pytest.mark.parametrize("drift", [1, -1, 10, -10, 29, -29, 30, -30])
-def test_clock_drift_of_up_to_thirty_seconds_is_not_a_jump(drift: int) -> None:
+def test_api_server_clock_drift_of_up_to_thirty_seconds_is_not_reported_as_a_clock_jump(drift: int) -> None:
     verdicts = watch([at(30 * n, drift * (n % 2)) for n in range(40)], parameters(), CP)
     assert {v.exit for v in verdicts} == {None}
     assert not any("clock" in rules(v) for v in verdicts)
@@ -183,7 +183,7 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_at_most_five_minutes_of_a_pod_restart_count_toward_the_durations_that_the_run_measures(gap: int) -> None:
+def test_gap_between_two_pods_adds_at_most_five_minutes_to_the_timers_of_a_run(gap: int) -> None:
     """The five-minute cap applies to every stored duration, because the clocks of the old and the
     new pod may differ.
     """
@@ -202,7 +202,7 @@ def test_at_most_five_minutes_of_a_pod_restart_count_toward_the_durations_that_t
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_pod_restart_leaves_the_persisted_run_state_unchanged_except_for_times_on_the_pods_clock(gap: int) -> None:
+def test_persisted_run_state_survives_a_pod_restart_unchanged_except_for_pod_clock_timestamps(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
     for field in fields(RunState):
@@ -213,7 +213,9 @@ def test_pod_restart_leaves_the_persisted_run_state_unchanged_except_for_times_o
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_restarted_pod_resets_object_ages_after_a_long_gap_or_a_backward_clock_jump(gap: int, anew: bool) -> None:
+def test_restarted_pod_distrusts_earlier_timestamps_after_a_long_gap_or_a_backward_clock_jump(
+    gap: int, anew: bool
+) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
     kept = replace(lasting_part(remembered()), ages_since=None)
     assert resumed(kept, NOON, after(gap)).ages_since == (after(gap) if anew else None)
@@ -221,7 +223,7 @@ def test_restarted_pod_resets_object_ages_after_a_long_gap_or_a_backward_clock_j
     assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
 
 
-def test_lease_stores_a_machines_lifecycle_stage_only_while_the_machine_is_starting_or_down() -> None:
+def test_lease_stores_the_startup_progress_of_machines_that_are_not_ready_and_omits_healthy_ones() -> None:
     """A healthy machine's lifecycle stage can be observed again after a restart; for other machines, the stage's start
     time would be lost.
     """
@@ -231,7 +233,7 @@ def test_lease_stores_a_machines_lifecycle_stage_only_while_the_machine_is_start
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])
-def test_grace_period_for_two_down_control_plane_machines_is_not_shortened_by_a_clock_jump(
+def test_clock_jump_does_not_shorten_how_long_two_control_plane_machines_may_be_down_together(
     ahead: int,
 ) -> None:
     """After the API server's clock jumps forward, the Machine's deletion would appear older than the grace period."""

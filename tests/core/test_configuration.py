@@ -110,7 +110,7 @@ def test_poll_lists_the_paused_cluster_pools_and_machines_that_affect_the_run() 
     assert says(found(seen, scope="workers")[1], "[paused]", "MachineSet x", "cluster.x-k8s.io/paused-")
 
 
-def test_parallel_deployment_rollouts_beyond_the_budget_are_refused() -> None:
+def test_preflight_refuses_to_roll_out_more_machine_deployments_at_once_than_the_budget_allows() -> None:
     extra = pool(WORKERS, name="extra", uid="uid-extra")
     seen = snapshot(*OLD, old("x-1", pool="extra"), pools=(pool(CP), pool(WORKERS), extra))
     assert says(only(seen), "[parallel-deployments]", "(homelab-workers, extra)", "1 allowed")
@@ -142,7 +142,7 @@ def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_share
     assert found(snapshot(*OLD[:3]), budgetScope="cluster") == []
 
 
-def test_preflight_refuses_a_stuck_after_duration_longer_than_the_control_plane_or_workers_timeout() -> None:
+def test_preflight_refuses_the_run_if_the_stuck_after_parameter_exceeds_a_rollout_timeout() -> None:
     late = {"stuckAfter": "61m", "maxRemediations": "1"}
     control_plane, workers = found(snapshot(*OLD), **late)
     assert says(control_plane, "[stuck-after]", "1h1m", "control-plane (45m)")

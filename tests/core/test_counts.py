@@ -49,7 +49,7 @@ def test_replicas_and_machines_are_counted_separately_for_the_control_plane_and_
     assert found["workers"].living == 4, "w-2 to w-5: a stranger is none of the pool's, a deleting one is on its way"
 
 
-def test_available_machine_still_counts_as_available_for_a_short_time_after_its_status_goes_stale() -> None:
+def test_machine_keeps_its_last_known_availability_for_a_short_time_after_its_status_goes_stale() -> None:
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
     memory = advance(RunState(started_at=NOON), before, parameters()).memory
     workers = budgets(advance(memory, now, parameters()))[1]
@@ -75,7 +75,7 @@ def test_machine_list_names_the_first_eight_and_counts_the_rest(count: int, told
     assert names(machine(f"w-{n + 1}") for n in range(count)) == told
 
 
-def test_remediating_a_control_plane_machine_resets_the_control_plane_timeout_but_not_the_workers() -> None:
+def test_remediating_a_control_plane_machine_restarts_only_the_control_plane_timeout() -> None:
     told = parameters(controlPlaneTimeout="15m")
     first, later = (snapshot(down("cp-1"), old("cp-2"), old("cp-3"), at=after(second)) for second in (0, 1000))
     memory = advance(RunState(started_at=NOON), first, told).memory
@@ -112,7 +112,7 @@ def test_control_plane_budget_still_applies_if_the_cluster_wide_budget_is_larger
     assert [*counted(budgetScope="cluster", maxConcurrentUnavailable="2")] == ["cluster", "control-plane"]
 
 
-def test_overlap_of_a_starting_and_a_deleting_machine_is_recorded_only_for_the_control_plane() -> None:
+def test_starting_machine_may_briefly_overlap_with_a_deleting_one_only_in_the_control_plane() -> None:
     new = down("cp-4", created_at=NOON)
     found = counted(deleting("cp-2"), new, old("cp-3"))
     assert (found["control-plane"].handover, found["workers"].handover) == (new, None)

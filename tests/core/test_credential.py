@@ -20,7 +20,7 @@ def test_talosconfig_with_the_operator_role_is_sufficient_for_remediation() -> N
     assert why_not("os:operator", "os:reader") is None
 
 
-def test_admin_role_is_accepted_only_with_allow_talos_admin() -> None:
+def test_talosconfig_with_the_admin_role_is_usable_only_if_allow_talos_admin_is_set() -> None:
     for roles in (("os:admin",), ("os:admin", "os:operator")):
         assert f"has {', '.join(roles)}: os:operator is enough" in why_not(*roles)
         assert why_not(*roles, allowTalosAdmin="true") is None
@@ -29,7 +29,9 @@ def test_admin_role_is_accepted_only_with_allow_talos_admin() -> None:
 @pytest.mark.parametrize(
     ("roles", "told"), [((), "no role"), (("os:reader", "os:etcd:backup"), "os:reader, os:etcd:backup")]
 )
-def test_credential_without_operator_or_admin_role_is_rejected(roles: tuple[str, ...], told: str) -> None:
+def test_talos_credential_without_the_operator_or_admin_role_cannot_be_used_for_remediation(
+    roles: tuple[str, ...], told: str
+) -> None:
     assert f"has {told}, a reboot needs os:operator" in why_not(*roles)
 
 
@@ -43,7 +45,7 @@ def test_credential_without_operator_or_admin_role_is_rejected(roles: tuple[str,
         (-timedelta(days=1), "has expired"),
     ],
 )
-def test_credential_must_remain_valid_for_at_least_ten_minutes(left: timedelta, told: str) -> None:
+def test_talosconfig_that_expires_within_ten_minutes_is_unusable(left: timedelta, told: str) -> None:
     said = why_not("os:operator", left=left)
     assert told in (said or "")
     assert (said is None) is (not told)

@@ -35,7 +35,7 @@ def test_step_succeeds_only_after_three_polls_show_a_finished_rollout_however_mu
     assert [v.exit for v in verdicts] == [None, None, Exit.DONE]
 
 
-def test_step_must_see_all_machines_ready_for_the_full_period_again_after_one_was_briefly_not_ready() -> None:
+def test_step_restarts_its_final_stability_wait_if_a_machine_is_briefly_not_ready() -> None:
     flap = snapshot(down("cp-1"), machine("cp-2"), machine("cp-3"), at=after(20))
     looks = [snapshot(at=after(0)), snapshot(at=after(10)), flap, *(snapshot(at=after(s)) for s in (30, 40, 59, 60))]
     verdicts = watch(looks, parameters(), CP)
@@ -54,7 +54,9 @@ def test_step_must_see_all_machines_ready_for_the_full_period_again_after_one_wa
     ],
     ids=["outdated", "deleting", "too-few", "too-many", "not-ready", "stranger-for-a-slot"],
 )
-def test_outdated_deleting_unready_or_miscounted_machines_prevent_completion(machines: tuple) -> None:  # type: ignore[type-arg]
+def test_step_does_not_complete_until_the_pool_has_the_right_number_of_ready_up_to_date_machines(
+    machines: tuple,
+) -> None:  # type: ignore[type-arg]
     looks = [snapshot(*machines, at=after(s)) for s in (0, 10, 20, 25, 29)]
     assert all(v.exit is None for v in watch(looks, parameters(), CP))
     verdict = last([*looks, snapshot(*machines, at=after(31))], parameters(scope="control-plane"), CP)

@@ -64,7 +64,7 @@ def test_run_fails_if_a_machine_is_deleted_while_the_new_one_is_orphaned_or_has_
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_outdated_starting_machine_may_overlap_with_a_deleting_one_only_if_it_is_the_newest_machine() -> None:
+def test_budget_tolerates_an_outdated_machine_starting_during_a_deletion_only_if_it_is_the_newest() -> None:
     """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
@@ -89,7 +89,7 @@ def test_previously_ready_machine_that_fails_during_another_deletion_violates_th
     ],
     ids=["two-deleting", "two-starting"],
 )
-def test_three_starting_or_deleting_control_plane_machines_violate_a_budget_of_two(
+def test_run_fails_if_three_control_plane_machines_are_down_and_the_budget_is_two(
     machines: tuple[Machine, ...],
 ) -> None:
     """Three of five are down with a budget of two; G3 covers exactly one deleting and one starting machine."""
@@ -106,7 +106,7 @@ def test_three_starting_or_deleting_control_plane_machines_violate_a_budget_of_t
     ],
     ids=["none is deleting", "three are down", "workers"],
 )
-def test_run_fails_if_two_workers_are_down_or_two_control_plane_machines_are_starting_at_once(
+def test_run_fails_if_two_machines_are_down_other_than_in_a_normal_control_plane_transition(
     machines: tuple[Machine, ...],
 ) -> None:
     """The real provider produces the two control-plane cases when Nodes are slow to become Ready."""
@@ -114,7 +114,7 @@ def test_run_fails_if_two_workers_are_down_or_two_control_plane_machines_are_sta
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_two_workers_down_fail_the_run_even_during_the_grace_period_for_two_control_plane_machines() -> None:
+def test_two_workers_down_fail_the_run_even_while_two_control_plane_machines_are_allowed_to_be_down() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -127,14 +127,14 @@ def test_run_does_not_fail_while_a_new_machine_is_starting_and_the_next_one_is_d
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_run_polls_again_when_the_grace_period_for_one_starting_and_one_deleting_machine_ends() -> None:
+def test_next_poll_is_due_when_the_overlap_of_a_starting_and_a_deleting_machine_stops_being_allowed() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 
 @pytest.mark.parametrize(("began", "code"), [(-3_600, Exit.REFUSED), (-10_800, None)])
-def test_slow_starting_machine_is_exempt_from_the_budget_only_if_it_was_created_during_the_run(
+def test_slow_starting_machine_that_predates_the_run_counts_against_the_unavailability_budget(
     began: float, code: Exit | None
 ) -> None:
     """The machine takes two hours to get a Node, each stage within the timeout.

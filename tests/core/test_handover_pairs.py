@@ -46,7 +46,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ],
     ids=["second-commit", "larger-commit", "revert", "both"],
 )
-def test_new_commit_does_not_change_the_grace_period_for_one_starting_and_one_deleting_machine(
+def test_new_commit_does_not_change_how_long_one_machine_may_be_starting_while_another_is_deleting(
     starting: dict[str, object], third: Machine, restart: bool
 ) -> None:
     run = Step().see(pair(1))
@@ -68,19 +68,19 @@ def test_pod_restarts_do_not_extend_how_long_two_control_plane_machines_may_be_d
     assert run.see(pair(121, **COMMITTED)).last.exit is Exit.REFUSED
 
 
-def test_run_fails_if_the_same_two_control_plane_machines_are_still_down_when_its_pod_restarts_1h_later() -> None:
+def test_restarted_run_fails_if_two_control_plane_machines_have_been_down_for_an_hour() -> None:
     run = Step().see(pair(1)).restart(3_600, renewed=5).see(pair(3_600))
     assert run.last.exit is Exit.REFUSED
 
 
-def test_grace_period_for_two_machines_being_down_applies_even_if_the_new_machine_is_already_outdated() -> None:
+def test_brief_overlap_of_a_starting_and_a_deleting_machine_is_tolerated_even_after_a_new_commit() -> None:
     run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("age", [after(-599), NOON, after(-1)])
-def test_two_machines_down_fail_the_run_at_once_if_the_starting_one_is_outdated_and_not_the_newest(
+def test_starting_outdated_machine_gets_no_grace_period_if_a_newer_machine_exists(
     age: object,
 ) -> None:
     younger = machine("cp-3", created_at=age)
@@ -99,14 +99,14 @@ def test_run_fails_if_a_machine_that_was_ready_before_is_down_while_another_is_d
     assert run.see(pair(1, **starting)).last.exit is Exit.REFUSED
 
 
-def test_new_machine_that_becomes_ready_then_fails_during_another_deletion_violates_the_budget() -> None:
+def test_run_fails_if_a_new_machine_stops_being_ready_while_another_machine_is_being_deleted() -> None:
     well = {"ready": Ready.TRUE}
     run = Step().see(pair(1), pair(20, **well), pair(30))
     assert run.exits == [None, None, Exit.REFUSED]
 
 
 @pytest.mark.parametrize(("age", "excused"), [(2_699, True), (2_700, False)])
-def test_run_fails_if_the_next_machine_is_deleted_while_the_new_one_has_been_starting_for_too_long(
+def test_run_does_not_tolerate_deleting_the_next_machine_while_the_new_one_is_stuck_starting(
     age: int, excused: bool
 ) -> None:
     """A machine starting for longer than controlPlaneTimeout (45m) counts as stuck, but an overlap that is already
@@ -120,7 +120,7 @@ def test_run_fails_if_the_next_machine_is_deleted_while_the_new_one_has_been_sta
         assert run.see(pair(120, **born)).last.exit is Exit.REFUSED
 
 
-def test_second_new_control_plane_machine_does_not_restart_the_grace_period_of_a_deleting_machine() -> None:
+def test_second_new_machine_does_not_extend_the_time_for_which_two_machines_may_be_down() -> None:
     """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
     just begun.
     """
@@ -137,7 +137,7 @@ def test_second_new_control_plane_machine_does_not_restart_the_grace_period_of_a
 
 
 @pytest.mark.parametrize("change", [{"uid": "uid-another"}, {"name": "cp-9", "uid": "uid-cp-9"}], ids=str)
-def test_budget_exception_for_a_starting_control_plane_machine_does_not_pass_to_a_different_machine(
+def test_only_the_recorded_starting_control_plane_machine_may_be_not_ready_while_another_is_deleted(
     change: dict[str, object],
 ) -> None:
     """The not-Ready machine is neither up to date nor the newest, so it could be tolerated only if mistaken for the
@@ -148,7 +148,7 @@ def test_budget_exception_for_a_starting_control_plane_machine_does_not_pass_to_
     assert run.last.exit is Exit.REFUSED
 
 
-def test_grace_period_for_two_control_plane_machines_being_down_starts_anew_for_the_next_pair() -> None:
+def test_each_overlap_of_a_starting_and_a_deleting_control_plane_machine_gets_its_own_time_limit() -> None:
     run = Step().see(pair(1), pair(90), make_poll(100, machine("cp-4", created_at=after(-600)), old("cp-3")))
     second = [deleting("cp-3", since=after(700)), new("cp-5", created_at=after(200)), machine("cp-4")]
     run.see(make_poll(701, *second), make_poll(819, *second))
@@ -166,7 +166,7 @@ def test_run_fails_if_a_third_machine_goes_down_while_one_is_deleting_and_anothe
     assert run.last.exit is Exit.REFUSED
 
 
-def test_run_fails_at_once_if_one_machine_has_been_deleting_for_too_long_while_another_is_starting() -> None:
+def test_run_fails_if_a_deleting_and_a_starting_control_plane_machine_overlap_for_too_long() -> None:
     assert Step().see(pair(120)).last.exit is Exit.REFUSED
     assert Step().see(pair(3_600, **COMMITTED)).last.exit is Exit.REFUSED
 
@@ -176,7 +176,7 @@ def test_run_fails_at_once_if_one_machine_has_been_deleting_for_too_long_while_a
     [({"updating": "annotation update-in-progress is set"}, "G2"), ({"unmet": ("StorageSettled is False",)}, "G5")],
     ids=str,
 )
-def test_no_grace_period_for_two_machines_down_if_one_is_updating_or_lacks_a_required_condition(
+def test_machine_that_is_updating_or_lacks_a_required_condition_may_not_overlap_with_a_deletion(
     why: dict[str, object], rule: str
 ) -> None:
     """The machine has been Ready for a month, so it does not qualify for the exception for never-Ready machines."""

@@ -54,13 +54,13 @@ def wants(hosts: str, name: str = "rival", machine: str = "") -> Claim:
     return Claim(name, frozenset(hosts.split()), machine)
 
 
-def test_precondition_fails_if_an_outdated_machines_host_has_a_power_fault_or_does_not_fit_the_template() -> None:
+def test_precondition_fails_if_a_host_to_be_reused_has_a_power_fault_or_does_not_match_the_template() -> None:
     assert unmet() == []
     assert unmet(dead="w-3 cp-1", misfit="w-2") == ["failed host-match/w-2", "failed host-power/w-3"]
     assert unmet(machines=(*OLD[:2], machine("w-3")), dead="w-3") == []
 
 
-def test_host_power_precondition_also_checks_a_machine_that_is_outdated_only_through_its_machine_set() -> None:
+def test_host_power_precondition_also_checks_the_machines_of_an_outdated_machine_set() -> None:
     workers = replace(WORKERS, sets=(MachineSet("old", "uid-old", 1, 3, outdated=True),))
     machines = (*OLD[:2], machine("w-3", machine_set="uid-old"))
     assert unmet(machines=machines, workers=workers, dead="w-3") == ["failed host-power/w-3"]
@@ -83,11 +83,11 @@ def test_free_host_with_a_power_fault_or_template_mismatch_does_not_count_as_a_s
     assert unmet(free="a", **world) == ["failed host-power/w-1"]
 
 
-def test_host_check_is_unknown_if_the_only_spare_host_is_still_being_cleaned() -> None:
+def test_host_availability_is_unknown_if_the_only_spare_host_is_still_being_cleaned() -> None:
     assert unmet(dead="w-1", releasing="a") == ["unknown host-power/w-1"]
 
 
-def test_power_fault_that_would_block_a_machine_deletion_fails_the_precondition_despite_a_spare_host() -> None:
+def test_spare_host_does_not_satisfy_the_precondition_if_a_power_fault_would_block_a_machines_deletion() -> None:
     assert unmet(dead="w-1", free="a", problem=replace(BROKEN, blocks_deletion=True)) == ["failed host-power/w-1"]
 
 
@@ -98,7 +98,7 @@ def test_one_spare_host_is_not_counted_for_two_pools() -> None:
     assert unmet(dead="w-1 cp-1", free="a b", misfit="a") == ["failed host-power/w-1"], "the control plane may take b"
 
 
-def test_faulty_host_needs_no_spare_host_if_the_user_has_waived_its_fault() -> None:
+def test_host_with_a_waived_fault_does_not_use_up_a_spare_host() -> None:
     assert unmet(dead="w-1 w-2", free="a", waivers=("host-power/w-1",)) == ["failed host-power/w-1"]
 
 
@@ -123,12 +123,12 @@ def test_free_host_that_another_pending_machine_could_take_does_not_count_as_a_s
     assert unmet(waiting=(wants("a"),), free="a", dead="w-1") == ["failed host-power/w-1"]
 
 
-def test_host_prediction_counts_another_pools_missing_machine_as_also_needing_a_host() -> None:
+def test_missing_machine_of_another_pool_competes_for_the_free_hosts() -> None:
     assert unmet(cp=OLD_CP[1:], cp_misfit="w-1 w-2") == ["failed host-contention/w-3"]
     assert unmet(cp=OLD_CP[1:], releasing="cp-1") == []
 
 
-def test_precondition_fails_if_a_machine_of_another_pool_is_waiting_for_the_same_host() -> None:
+def test_precondition_fails_if_a_machine_of_another_pool_is_waiting_for_a_host_that_this_pool_needs() -> None:
     cp = (*OLD_CP, starting("x-1", has_host=False, pool="other"))
     assert unmet(cp=cp, waiting=(wants("w-1", machine="x-1"),)) == ["failed host-contention/w-1"]
 
@@ -142,7 +142,7 @@ def test_precondition_fails_if_a_machine_of_another_pool_is_waiting_for_the_same
     ],
     ids=["draining", "no successor yet", "successor waits"],
 )
-def test_host_precondition_passes_while_the_pool_is_in_the_middle_of_replacing_a_machine(
+def test_replacement_in_progress_is_not_mistaken_for_a_shortage_of_hosts(
     world: dict[str, object],
 ) -> None:
     assert unmet(**world) == []
@@ -161,7 +161,7 @@ def test_host_of_a_machine_that_is_updated_in_place_is_not_checked() -> None:
     assert unmet(machines=tuple(replace(m, machine_set="uid-old") for m in OLD), workers=moving, dead="w-1") == []
 
 
-def test_host_check_is_unknown_if_a_machines_host_cannot_be_identified_even_with_a_spare() -> None:
+def test_host_precondition_result_is_unknown_if_a_machines_host_cannot_be_identified() -> None:
     assert unmet(machines=(old("w-1", has_host=False), *OLD[1:]), free="a") == ["unknown host-match/w-1"]
 
 

@@ -81,17 +81,19 @@ def test_scaling_an_idle_pool_does_not_fail_the_run(case: str, restarts: bool, e
     [((A, down("b"), starting("c")), "G2"), ((A, starting("c"), starting("d")), "G2"), ((A,), "G5")],
     ids=["failed", "replaced", "gone"],
 )
-def test_machine_lost_by_an_idle_pool_still_counts_against_the_budget(machines: tuple[Machine, ...], rule: str) -> None:
+def test_machine_lost_in_a_pool_that_is_not_rolling_out_still_counts_against_the_budget(
+    machines: tuple[Machine, ...], rule: str
+) -> None:
     polls = [make_poll(0, 2, A, B), *(make_poll(second, 3, *machines, generation=2) for second in (10, 30, 50))]
     assert rules(last(polls, parameters(), WORKERS)) == {rule}
 
 
-def test_starting_machine_counts_against_the_budget_once_a_scale_up_has_finished() -> None:
+def test_machine_that_starts_after_a_scale_up_has_finished_counts_against_the_unavailability_budget() -> None:
     polls = [make_poll(0, 1, A), make_poll(10, 2, A, B, generation=2), make_poll(20, 2, A, starting("c"), generation=2)]
     assert rules(last(polls, parameters(), WORKERS)) == {"G2"}
 
 
-def test_unexplained_machine_deletion_makes_the_run_reread_the_pool_in_case_it_was_scaled_down() -> None:
+def test_run_rereads_the_cluster_before_failing_on_a_machine_deletion_that_may_be_a_scale_down() -> None:
     verdict = last(
         [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS
     )
@@ -131,7 +133,7 @@ def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
-def test_block_left_by_a_failed_run_is_lifted_by_a_new_machine_template_but_not_by_scaling(
+def test_after_a_failed_run_a_new_run_may_start_if_the_template_changed_but_not_if_the_pool_only_scaled(
     machine_of_it: Machine, refused: bool
 ) -> None:
     failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
@@ -161,7 +163,7 @@ def test_a_paused_machine_set_does_not_pause_its_pool() -> None:
     assert "[paused]" in sentence
 
 
-def test_a_paused_pool_does_not_use_the_shared_budget() -> None:
+def test_paused_worker_pool_does_not_count_against_the_cluster_wide_unavailability_budget() -> None:
     pools = (pool(CP), pool(WORKERS, paused=("MachineDeployment homelab-workers",)))
     seen = snapshot(*(old(f"{stem}-{n}") for stem in ("cp", "w") for n in (1, 2, 3)), pools=pools)
     assert ask(seen, budgetScope="cluster").decision is Decision.ROLL

@@ -114,7 +114,7 @@ def test_run_completes_only_after_the_last_in_place_update_has_settled(
         (down("w-1", update_changed_at=after(-2 * HOUR)), Decision.UNHEALTHY),
     ],
 )
-def test_preflight_treats_an_in_place_update_as_an_active_rollout_until_it_has_settled(
+def test_preflight_sees_a_rollout_in_progress_during_and_shortly_after_an_in_place_update(
     first: Machine, decision: Decision
 ) -> None:
     assert start(workers(0, first)).decision is decision
@@ -194,7 +194,7 @@ def announced(min_ready: int = 0, moves: bool = True) -> Snapshot:
         (snapshot(updating("cp-1"), old("cp-2"), old("cp-3")), False, True),
     ],
 )
-def test_preflight_warns_of_in_place_updates_unless_enforce_mode_or_min_ready_seconds_is_set(
+def test_preflight_warns_about_in_place_updates_in_watch_mode_if_min_ready_seconds_is_unset(
     seen: Snapshot, enforce: bool, warns: bool
 ) -> None:
     result = start(seen, enforce=enforce)

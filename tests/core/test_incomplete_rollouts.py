@@ -151,7 +151,7 @@ def test_waiting_for_min_ready_seconds_does_not_time_out() -> None:
     assert last(through, wanted, WORKERS).exit is Exit.DONE
 
 
-def test_machine_that_never_becomes_available_times_out() -> None:
+def test_run_times_out_if_a_machine_never_becomes_available() -> None:
     wanted = parameters(workersTimeout="10m")
 
     def never(second: float) -> Snapshot:
@@ -214,7 +214,7 @@ def test_machines_removed_by_a_scale_down_do_not_violate_the_budget() -> None:
     assert "[G1]" in ends("w-1", "w-2", "w-3", "w-4").sentence
 
 
-def test_run_fails_and_suggests_pause_commands_if_replicas_change_while_too_many_machines_are_down() -> None:
+def test_run_fails_if_a_pool_is_scaled_while_too_many_of_its_machines_are_down() -> None:
     changed = replace(pool(WORKERS, generation=2), replicas=4)
     ill = snapshot(down("w-1"), down("w-2"), old("w-3"), pools=(pool(CP), changed), at=after(10))
     verdict = last([snapshot(old("w-1"), old("w-2"), old("w-3")), ill], parameters(), WORKERS)
@@ -246,7 +246,7 @@ def test_two_deletions_violate_the_budget_even_with_unreadable_conditions() -> N
     assert run.last.exit is Exit.REFUSED
 
 
-def test_a_machine_without_any_condition_is_down() -> None:
+def test_machine_without_any_status_condition_counts_against_the_unavailability_budget() -> None:
     run = Step(scope=WORKERS).see(make_poll(0))
     bare = {"ready": Ready.UNKNOWN, "ready_reason": "", "ready_since": None, "node": "", "uid": "uid-new"}
     run.see(unread(10, *NAMES[:3], w_2=bare, w_3={**bare, "uid": "uid-newer"}))
@@ -271,7 +271,9 @@ def test_run_continues_once_conditions_are_readable_again() -> None:
 
 @pytest.mark.parametrize("why", [UNMET, {"updating": "pending hook"}], ids=["unmet", "updating"])
 @pytest.mark.parametrize("scope", SCOPES)
-def test_ready_but_unavailable_machines_count_against_the_budget(scope: Scope, why: dict[str, object]) -> None:
+def test_ready_machine_counts_as_unavailable_if_it_is_updating_or_lacks_a_required_condition(
+    scope: Scope, why: dict[str, object]
+) -> None:
     stem = STEM[scope]
     two = (machine(f"{stem}-1", **why), machine(f"{stem}-2", **why), old(f"{stem}-3"))
     beside = (machine(f"{stem}-1", **why), deleting(f"{stem}-2"), old(f"{stem}-3"))
@@ -283,7 +285,7 @@ def test_ready_but_unavailable_machines_count_against_the_budget(scope: Scope, w
 
 
 @pytest.mark.parametrize("scope", SCOPES)
-def test_run_neither_fails_nor_finishes_while_one_machine_does_not_meet_a_required_condition(scope: Scope) -> None:
+def test_run_keeps_waiting_while_one_machine_lacks_a_required_condition(scope: Scope) -> None:
     stem = STEM[scope]
     machines = (machine(f"{stem}-1", **UNMET), machine(f"{stem}-2"), machine(f"{stem}-3"))
     verdict = last([snapshot(*machines, at=after(s)) for s in (0, 15, 30, 60)], parameters(), scope)
@@ -300,7 +302,7 @@ def test_run_lists_all_objects_again_before_it_fails_because_a_pool_has_too_many
     assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 
-def test_workers_step_waits_for_an_outdated_control_plane_only_if_the_run_covers_the_whole_cluster() -> None:
+def test_workers_step_waits_for_an_outdated_control_plane_except_in_a_workers_only_run() -> None:
     done = [snapshot(at=after(second)) for second in (0, 20, 40)]
     assert last(done, parameters(), WORKERS).exit is Exit.DONE
     rolling = (old("cp-1"), machine("cp-2"), machine("cp-3"))

@@ -49,7 +49,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_reboot_or_delete_counts_towards_max_remediations_until_a_day_passes_and_the_pool_spec_changes(
+def test_remediation_stops_counting_towards_the_limit_once_a_day_has_passed_and_the_spec_has_changed(
     hours: float, generation: int, counts: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
@@ -69,7 +69,7 @@ def test_reboot_or_delete_counts_towards_max_remediations_until_a_day_passes_and
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_remediation_record_is_pruned_only_if_it_is_a_day_old_its_machine_is_gone_and_it_uses_no_budget(
+def test_old_remediation_record_is_dropped_from_the_lease_only_when_it_is_no_longer_needed(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=state),))
@@ -89,7 +89,7 @@ def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_m
     assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
 
 
-def test_record_of_a_planned_reboot_or_delete_can_be_removed_only_before_the_request_is_sent() -> None:
+def test_planned_reboot_or_delete_cannot_be_removed_from_the_lease_once_its_request_was_sent() -> None:
     ledger = with_act(LeaseState(), ACT)
     assert withdrawn(ledger, ACT).acts == ()
     with pytest.raises(AssertionError):
@@ -113,7 +113,7 @@ def test_lease_state_round_trips_through_annotations() -> None:
     assert lease_state_of({"kind": "Lease", "metadata": {}}) == LeaseState()
 
 
-def test_recording_the_result_of_a_remediation_action_keeps_its_position_in_the_list() -> None:
+def test_storing_the_result_of_a_remediation_action_keeps_the_order_of_the_actions_in_the_lease() -> None:
     ledger = with_act(with_act(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
     after = settled(ledger, ACT, State.PROVEN)
     assert [act.state for act in after.acts] == [State.PROVEN, State.INTENDED]

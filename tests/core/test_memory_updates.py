@@ -67,7 +67,7 @@ def test_run_state_keeps_the_first_detected_restore_from_backup_across_later_pol
     assert taught([at(0, restored="went back"), at(10, restored="once more")]).restored == "went back"
 
 
-def test_run_state_records_whether_the_control_plane_or_the_workers_had_an_in_place_update() -> None:
+def test_run_state_remembers_an_in_place_update_separately_for_the_control_plane_and_the_workers() -> None:
     assert taught([at(0, machine("w-1", updating="kubelet")), at(10)]).updated == {WORKERS}
     assert taught([at(0, machine("cp-1", updating="kubelet")), at(10, machine("w-1", updating="x"))]).updated == {
         CP,
@@ -102,20 +102,20 @@ JUMPED = {"server_ahead": timedelta(hours=1)}
         "it has jumped",
     ],
 )
-def test_count_of_consecutive_good_polls_is_reset_by_a_long_gap_an_outage_or_a_clock_jump(
+def test_count_of_uninterrupted_polls_restarts_after_a_long_gap_an_api_outage_or_a_clock_jump(
     looks: list[Snapshot], steady: Streak | None
 ) -> None:
     assert taught(looks).steady == steady
 
 
-def test_run_records_the_cluster_uid_and_its_pools_at_the_first_poll_and_keeps_them() -> None:
+def test_run_state_keeps_the_cluster_uid_and_the_pools_that_the_first_poll_saw() -> None:
     other = at(10, cluster=replace(CLUSTER, uid="another"))
     memory = taught([at(0), other])
     assert memory.cluster_uid == "uid-homelab"
     assert {pin.name for pin in memory.pinned.values()} == {"homelab-cp", "homelab-workers"}
 
 
-def test_machines_down_before_the_run_are_recorded_at_the_first_poll_with_connectivity() -> None:
+def test_run_that_starts_in_an_api_outage_records_which_machines_are_down_once_the_outage_ends() -> None:
     """A run may begin during an outage, when no machine's state is known."""
     dark = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     memory = advance(RunState(started_at=NOON), dark, parameters()).memory

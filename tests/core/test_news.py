@@ -73,7 +73,7 @@ def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> No
     assert message.commands == ("kubectl -n default get machines",)
 
 
-def test_second_stall_after_some_progress_gets_a_new_notification_id() -> None:
+def test_second_stall_after_some_progress_is_not_treated_as_a_duplicate_of_the_first_notification() -> None:
     memory = at(NOON, deleting("w-1")).memory
     one = told(at(after(1900), deleting("w-1"), memory=memory))[-1]
     memory = at(after(2000), old("w-2"), memory=memory).memory  # w-1 is gone
@@ -100,7 +100,7 @@ def test_failure_notification_keeps_the_reason_and_the_pause_commands() -> None:
 
 
 @pytest.mark.parametrize(("code", "event"), [(Exit.DONE, Event.FINISHED), (Exit.REFUSED, Event.FAILED)])
-def test_final_notification_contains_only_the_status_message_if_there_are_no_commands_to_suggest(
+def test_final_notification_of_a_run_without_suggested_commands_is_just_its_status_message(
     code: Exit, event: Event
 ) -> None:
     message = last_message(ASKED, Result(code, "the reason"), NOON)
@@ -119,5 +119,5 @@ def test_stall_notification_includes_the_findings_that_block_remediation() -> No
     assert message.text.endswith("waiting. held [R-hold] a stranger [G6]")
 
 
-def test_end_of_run_notifications_get_the_same_deduplication_id_if_their_long_texts_start_alike() -> None:
+def test_deduplication_id_of_the_final_notification_ignores_the_end_of_a_long_status_message() -> None:
     assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

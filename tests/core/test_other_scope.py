@@ -29,7 +29,7 @@ def test_control_plane_budget_violation_fails_a_workers_run(names: tuple[str, ..
     assert verdict.sentence.startswith("control-plane: ")
 
 
-def test_too_many_workers_down_makes_a_control_plane_run_notify_at_once_but_fail_only_at_its_end() -> None:
+def test_control_plane_run_alerts_at_once_if_too_many_workers_are_down_but_finishes_before_it_fails() -> None:
     seen = snapshot(*ROLLING_CP, *TWO_WORKERS)
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None
@@ -43,6 +43,8 @@ def test_too_many_workers_down_makes_a_control_plane_run_notify_at_once_but_fail
 
 
 @pytest.mark.parametrize(("enforce", "third"), [("true", old("w-3")), ("false", machine("w-3"))], ids=["held", "idle"])
-def test_down_workers_that_are_not_being_replaced_do_not_fail_a_control_plane_run(enforce: str, third: object) -> None:
+def test_control_plane_only_run_succeeds_although_workers_are_down_outside_a_rollout(
+    enforce: str, third: object
+) -> None:
     polls = [snapshot(down("w-1"), down("w-2"), third, at=after(second)) for second in (0, 20, 40)]
     assert last(polls, parameters(scope="control-plane", enforce=enforce), CP).exit is Exit.DONE

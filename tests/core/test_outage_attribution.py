@@ -60,7 +60,7 @@ def on_the_way(rank: Rank) -> RunState:
     ],
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
-def test_api_outage_exempts_a_machine_from_the_budget_only_if_it_was_healthy_and_is_now_unobservable(
+def test_machine_last_seen_healthy_does_not_count_as_down_while_an_api_outage_hides_its_status(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(seen, memory) is explained
@@ -71,7 +71,7 @@ def test_api_outage_exempts_a_machine_from_the_budget_only_if_it_was_healthy_and
     [(UID, -60, True), (UID, -59, False), (UID, None, False), ("uid-w-2", -60, False)],
     ids=["as old as the last good look", "newer", "never", "another machine's"],
 )
-def test_machine_that_was_starting_before_an_api_outage_does_not_count_as_down_until_its_status_changes(
+def test_api_outage_exempts_a_starting_machine_from_the_budget_until_it_reports_a_newer_status(
     starting: str, reported: float | None, explained: bool
 ) -> None:
     memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
@@ -90,7 +90,7 @@ def test_machine_that_was_starting_before_an_api_outage_does_not_count_as_down_u
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
-def test_restarted_pod_blames_a_stale_machine_status_on_an_outage_only_if_it_was_available_before(
+def test_only_machines_that_were_available_before_an_api_outage_are_exempt_from_the_budget_during_it(
     created: datetime, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
@@ -110,7 +110,7 @@ def test_restarted_pod_blames_a_stale_machine_status_on_an_outage_only_if_it_was
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
-def test_stale_status_just_after_an_api_outage_does_not_make_a_starting_machine_count_as_down(
+def test_starting_machine_with_stale_status_is_exempt_from_the_budget_just_after_an_api_outage(
     seen: Machine, memory: RunState, explained: bool
 ) -> None:
     """Cluster API may already be replacing the next machine because this one is Ready, although its conditions do not
@@ -131,13 +131,13 @@ def test_stale_status_just_after_an_api_outage_does_not_make_a_starting_machine_
     ],
     ids=["Ready", "not Ready", "stale and was Ready", "stale and was not", "unread", "unread and stale"],
 )
-def test_last_known_readiness_is_used_only_if_the_machines_status_is_stale(
+def test_machine_counts_as_ready_from_its_last_known_state_only_if_its_status_is_stale(
     seen: Machine, was_ready: bool, ready: bool
 ) -> None:
     assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
-def test_api_outage_exempts_a_machine_from_the_budget_even_if_a_required_condition_on_it_is_false() -> None:
+def test_machine_with_an_unmet_required_condition_is_still_exempt_from_the_budget_during_an_api_outage() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert explained_by_outage(stale("w-1", **unmet), WELL)
@@ -154,7 +154,7 @@ def test_api_outage_exempts_a_machine_from_the_budget_even_if_a_required_conditi
     ],
     ids=["well", "ill", "just out of sight", "out of sight with all others", "out of sight alone"],
 )
-def test_machine_with_stale_status_counts_as_down_after_a_minute_unless_the_cluster_is_unreachable(
+def test_machine_whose_status_is_stale_for_a_minute_counts_as_down_if_the_cluster_is_reachable(
     seen: Machine, memory: RunState, is_down: bool
 ) -> None:
     assert counts_as_down(seen, Poll(snapshot(seen), memory, parameters())) is is_down
@@ -178,7 +178,7 @@ def test_nodeless_and_deleting_machines_are_ignored_when_detecting_an_outage(
     assert is_unreachable(seen) is unreachable
 
 
-def test_machine_that_stays_stale_without_an_outage_is_unavailable_after_a_minute() -> None:
+def test_machine_counts_as_unavailable_once_its_status_has_been_stale_for_a_minute_without_an_outage() -> None:
     """Recording the machine as unavailable keeps a later API outage from exempting it from the budget."""
     first, turned = snapshot(machine("w-1"), machine("w-2")), stale("w-1", connection_down=False)
     looks = [replace(snapshot(turned, machine("w-2")), taken_at=after(second)) for second in (10, 70, 71)]

@@ -29,7 +29,7 @@ def next_pod(first: Machine = BOOTING) -> Step:
 @pytest.mark.parametrize("lease", [True, False], ids=["resumed", "first pod"])
 @pytest.mark.parametrize("report", [{}, DARK], ids=["frozen", "stale"])
 @pytest.mark.parametrize("case", MOVED_ON)
-def test_pod_that_starts_during_an_api_outage_does_not_mistake_stale_status_for_a_budget_violation(
+def test_pod_that_starts_during_an_api_outage_does_not_fail_the_run_over_stale_machine_status(
     case: str, report: dict[str, object], lease: bool
 ) -> None:
     machines = (replace(JOINED, **report), *MOVED_ON[case], old("cp-3"))
@@ -59,7 +59,7 @@ def test_not_ready_machine_counts_against_the_budget_only_once_the_workload_api_
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
-def test_api_outage_does_not_excuse_more_down_machines_than_a_normal_replacement_explains(
+def test_run_fails_during_an_api_outage_if_more_machines_are_down_than_in_a_normal_replacement(
     before: Machine, now: tuple[Machine, ...]
 ) -> None:
     assert rules(next_pod(before).see(dark(150, *now)).last) == {"G2"}

@@ -35,7 +35,7 @@ DOWN: dict[str, tuple[Machine, str]] = {
 
 
 @pytest.mark.parametrize("case", DOWN)
-def test_message_gives_the_reason_why_a_machine_is_not_ready(case: str) -> None:
+def test_pool_status_message_says_why_a_machine_is_not_ready(case: str) -> None:
     one, why = DOWN[case]
     assert said(one, machine("w-2")) == f"MachineDeployment homelab-workers: 1 not Ready (w-1: {why})"
 
@@ -50,7 +50,7 @@ def test_message_about_an_unfinished_pool_groups_its_machines_as_deleting_not_re
     assert said(machine("w-1")) == ""
 
 
-def test_progress_message_quotes_a_failing_etcd_condition_only_if_no_machine_is_down() -> None:
+def test_progress_message_quotes_a_failing_etcd_condition_but_omits_it_when_a_machine_is_down() -> None:
     etcd = "EtcdClusterHealthyCondition is False: 2 members"
     control_plane = pool(CP, held_up=(etcd,))
     waiting = "TalosControlPlane homelab-cp: 1 outdated (cp-1)"
@@ -101,7 +101,7 @@ def test_pool_is_outdated_if_it_has_old_or_updating_machines_or_an_unknown_state
     assert is_outdated(snapshot(one, machine("w-2"), pools=(workers,)), workers) is outdated
 
 
-def test_newest_transition_returns_when_a_machine_was_last_created_or_changed_its_ready_condition() -> None:
+def test_time_of_the_last_change_in_a_pool_is_its_latest_machine_creation_or_ready_transition() -> None:
     looked = snapshot(machine("w-1", ready_since=after(-9)), machine("w-2", created_at=after(-8), ready_since=None))
     assert newest_transition(looked, (WORKERS,)) == after(-8)
     assert newest_transition(looked, (CP,)) == LONG_AGO

@@ -56,17 +56,17 @@ def test_outdated_pool_starts_a_rollout_and_the_message_names_pool_and_versions(
 
 
 @pytest.mark.parametrize(("scope", "count"), [("all", 6), ("workers", 3)])
-def test_up_to_date_cluster_is_converged_at_the_first_poll(scope: str, count: int) -> None:
+def test_preflight_succeeds_at_the_first_poll_if_the_cluster_is_already_up_to_date(scope: str, count: int) -> None:
     ending = ask(snapshot(), scope=scope)
     assert (ending.decision, ending.exit) == (Decision.CONVERGED, Exit.DONE)
     assert says(ending.sentence, "Cluster default/homelab", f"{count} machines")
 
 
-def test_preflight_assumes_a_rollout_and_reports_why_if_it_cannot_tell_whether_a_pool_is_up_to_date() -> None:
+def test_preflight_says_why_it_cannot_tell_whether_a_pool_is_up_to_date() -> None:
     assert says(ask(snapshot(pools=with_workers(unknown=("not granted",)))).sentence, "0 of 3", "not granted")
 
 
-def test_preflight_warns_that_workers_do_not_wait_for_storage_unless_a_readiness_condition_is_set() -> None:
+def test_preflight_warns_about_storage_if_the_workers_have_no_readiness_gate_or_required_condition() -> None:
     assert says(ask(snapshot(*OLD_WORKERS)).sentence, "homelab-workers", "docs/storage.md")
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS), requiredConditions="StorageSettled").sentence
     assert "storage.md" not in ask(snapshot(*OLD_WORKERS, pools=with_workers(gated=True))).sentence
@@ -81,7 +81,7 @@ def test_preflight_mentions_that_there_are_no_machine_deployments_unless_the_run
     assert "no MachineDeployments" not in ask(seen, scope="control-plane").sentence
 
 
-def test_workers_only_run_reports_converged_even_if_no_control_plane_is_found() -> None:
+def test_workers_only_run_finds_nothing_to_roll_out_even_if_the_cluster_has_no_control_plane_object() -> None:
     assert ask(snapshot(pools=(pool(WORKERS),)), scope="workers").decision is Decision.CONVERGED
 
 
@@ -93,7 +93,7 @@ def test_preflight_treats_a_rollout_as_unfinished_if_a_machine_became_ready_unde
     assert ask(snapshot(fresh, machine("cp-2"), machine("cp-3"))).decision is decision
 
 
-def test_preflight_reports_that_a_newer_run_supersedes_this_one_instead_of_refusing_a_paused_cluster() -> None:
+def test_preflight_ends_as_superseded_if_a_newer_run_exists_even_though_the_cluster_is_paused() -> None:
     ending = ask(snapshot(*OLD_CP, cluster=replace(CLUSTER, paused=True)), "capi-homelab-cp-1-g7", tcpGeneration="6")
     assert (ending.decision, ending.exit) == (Decision.SUPERSEDED, Exit.DONE)
     assert "capi-homelab-cp-1-g7" in ending.sentence
@@ -147,7 +147,7 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_preflight_decides_scaling_or_unhealthy_if_an_up_to_date_pool_has_too_many_or_too_few_machines(
+def test_preflight_reports_an_up_to_date_pool_with_extra_or_missing_machines_as_scaling_or_unhealthy(
     machines: tuple,
 ) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
@@ -257,7 +257,7 @@ def test_all_refusal_reasons_are_reported_together() -> None:
     assert "[hold]" in sentence
 
 
-def test_run_is_not_refused_if_nothing_is_outdated_but_the_last_new_machine_is_still_starting() -> None:
+def test_preflight_lets_a_run_start_while_the_last_new_machine_of_a_rollout_is_still_booting() -> None:
     """No machine is outdated and the last replacement is booting, so neither preflight nor a rollout step may refuse
     the run.
     """
@@ -314,7 +314,7 @@ def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget()
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_preflight_passes_if_the_last_control_plane_machine_and_the_last_worker_are_both_being_replaced() -> None:
+def test_preflight_passes_if_the_control_plane_and_the_workers_are_each_finishing_their_last_replacement() -> None:
     """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
     resubmitted.
     """

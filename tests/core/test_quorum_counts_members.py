@@ -39,7 +39,7 @@ def test_stale_etcd_member_forbids_remediation(member: Member, size: int) -> Non
 
 
 @pytest.mark.parametrize("member", STALE.values(), ids=STALE)
-def test_etcd_member_without_a_machine_forbids_remediating_a_stuck_machine_that_has_left_etcd(
+def test_stale_etcd_member_forbids_remediation_even_if_the_stuck_machine_has_already_left_etcd(
     member: Member,
 ) -> None:
     """The exception is a stale member with the stuck machine's name and address, which looks the same as that machine's
@@ -54,7 +54,7 @@ def test_etcd_member_without_a_machine_forbids_remediating_a_stuck_machine_that_
         assert is_member(told.cps[0], told.cps[1:], told.views()) is not False
 
 
-def test_peer_machine_without_an_etcd_member_forbids_remediation() -> None:
+def test_remediation_is_forbidden_if_another_control_plane_machine_is_not_an_etcd_member() -> None:
     assert rules(Told(machines(4), healthy(4, without=[2]), DARK))
     assert rules(Told(machines(4), healthy(4, without=[0, 2])))
 
@@ -65,7 +65,9 @@ def test_peer_machine_without_an_etcd_member_forbids_remediation() -> None:
     [own(3, learner=True), own(3, started=False), own(3, started=False, learner=True)],
     ids=["learner", "unstarted", "unstarted-learner"],
 )
-def test_learner_or_unstarted_peer_forbids_remediation(odd: Member, target: str) -> None:
+def test_remediation_is_forbidden_if_another_etcd_member_is_a_learner_or_has_not_started(
+    odd: Member, target: str
+) -> None:
     told = Told(machines(4), healthy(3, odd, without=[0] if target == "left" else []), DARK)
     assert "Q-learner" in rules(told)
 
@@ -142,13 +144,13 @@ def test_remediation_is_forbidden_if_two_etcd_members_and_their_nodes_share_one_
 
 
 @pytest.mark.parametrize("number", [0, 1, 2])
-def test_remediation_is_forbidden_if_an_etcd_members_peer_url_is_not_an_address_of_its_own_machine(number: int) -> None:
+def test_remediation_is_forbidden_if_an_etcd_peer_url_does_not_match_the_machines_address(number: int) -> None:
     for at in {url(n) for n in (0, 1, 2, 90)} - {url(number)}:
         members = tuple(own(n, at=at if n == number else "") for n in range(3))
         assert "Q-unmatched" in rules(Told(machines(3), members, DARK)), at
 
 
-def test_remediation_is_forbidden_if_two_etcd_members_have_each_others_addresses() -> None:
+def test_remediation_is_forbidden_if_the_addresses_of_two_etcd_members_are_swapped() -> None:
     assert "Q-unmatched" in rules(Told(machines(3), (own(0), own(1, at=url(2)), own(2, at=url(1))), DARK))
 
 
@@ -174,7 +176,7 @@ def test_etcd_member_matches_its_machine_if_its_peer_url_has_any_of_the_machines
 
 
 @pytest.mark.parametrize(("size", "allowed"), [(2, False), (3, True), (4, True), (5, True)])
-def test_machine_that_left_etcd_may_be_remediated_if_two_or_more_healthy_voters_remain(
+def test_machine_that_is_no_longer_an_etcd_member_may_be_remediated_if_two_healthy_voters_remain(
     size: int, allowed: bool
 ) -> None:
     told = Told(machines(size), healthy(size, without=[0]))

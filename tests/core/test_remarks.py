@@ -90,7 +90,7 @@ def test_run_logs_a_paused_pool_or_a_changed_spec_as_information() -> None:
     assert said(snapshot(cluster=replace(CLUSTER, paused=True)))[0].startswith("Cluster homelab is paused")
 
 
-def test_run_logs_a_too_short_machine_health_check_startup_timeout_only_if_remediation_is_disabled() -> None:
+def test_run_without_remediation_logs_a_machine_health_check_whose_startup_timeout_is_too_short() -> None:
     """With remediation enabled, preflight refuses the run instead of reporting an informational finding."""
     hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]

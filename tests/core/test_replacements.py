@@ -35,12 +35,12 @@ def test_run_counts_a_machine_that_was_already_starting_as_replaced_once_it_beco
     assert make_poll(lasting_part(first), new("w-4", -60), new("w-5"), new("w-6")).replaced == 3
 
 
-def test_count_of_replaced_machines_excludes_a_new_machine_that_was_ready_before_the_run_began() -> None:
+def test_new_machine_that_was_ready_before_the_run_is_not_counted_as_replaced_by_the_run() -> None:
     first = make_poll(RunState(NOON), new("w-4", -60), old("w-2"), old("w-3"))
     assert make_poll(first, new("w-4", -60), new("w-5"), new("w-6")).replaced == 2
 
 
-def test_recovered_machine_is_not_counted_as_a_replacement() -> None:
+def test_machine_that_was_down_and_became_ready_again_is_not_counted_as_replaced() -> None:
     first = make_poll(RunState(NOON), down("w-1"), stale("w-2", created_at=after(-60)), old("w-3"))
     assert make_poll(first, machine("w-1"), new("w-2", -60), old("w-3")).replaced == 0
 

@@ -21,7 +21,7 @@ def test_poll_logs_counts_then_findings_then_the_status_message() -> None:
     ]
 
 
-def test_last_poll_logs_its_findings_but_not_the_final_status_message() -> None:
+def test_log_lines_of_a_finished_rollout_contain_its_findings_but_not_its_final_status_message() -> None:
     assert lines(Verdict(Exit.DONE, "done", FOUND)) == [*FOUND]
 
 

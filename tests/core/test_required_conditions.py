@@ -55,7 +55,7 @@ def test_budget_violation_message_includes_why_machines_are_not_ready() -> None:
 
 
 @pytest.mark.parametrize(("enforce", "reported"), [("true", True), ("false", False)])
-def test_workers_only_run_reports_unmet_conditions_of_the_control_plane_only_in_enforce_mode(
+def test_workers_only_run_in_enforce_mode_also_reports_unmet_conditions_of_control_plane_machines(
     enforce: str, reported: bool
 ) -> None:
     seen = snapshot(machine("cp-1", unmet=UNMET), machine("cp-2"), machine("cp-3"))

@@ -13,7 +13,7 @@ def test_status_message_and_pause_commands_can_be_recovered_from_the_text_of_a_r
     assert split_commands(FAILED.text) == (FAILED.sentence, FAILED.commands)
 
 
-def test_commands_are_not_appended_twice_to_the_status_message() -> None:
+def test_pause_commands_are_not_appended_twice_to_the_status_message() -> None:
     public = replace(FAILED, sentence=FAILED.text)
     assert (public.reason, public.text) == (FAILED.sentence, FAILED.text)
 
@@ -28,7 +28,7 @@ def test_long_message_is_truncated_so_that_the_commands_fit() -> None:
     assert split_commands(stored)[1] == FAILED.commands
 
 
-def test_pause_commands_are_extracted_from_a_message_unless_they_were_cut_off() -> None:
+def test_only_complete_pause_commands_are_parsed_from_a_status_message() -> None:
     said = "w-1 is down. Brake: one; two (release with another)."
     assert split_commands(said) == ("w-1 is down", ("one", "two"))
     assert split_commands(f"{said} It is stuck")[0] == "w-1 is down. It is stuck"

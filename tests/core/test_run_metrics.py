@@ -40,7 +40,7 @@ def test_stored_replacement_durations_come_only_from_machines_created_during_the
     assert learnt({}, three(400, RunState(started_at=NOON))) == {"MachineDeployment homelab-workers": usual}
 
 
-def test_new_machines_count_as_replaced_once_ready_and_peak_unavailability_is_kept() -> None:
+def test_run_counts_the_replaced_machines_and_the_most_machines_that_were_down_at_once() -> None:
     first = advance(RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()).memory
     assert (first.replaced, first.most_down) == (0, 2)
     later = three(400, first).memory

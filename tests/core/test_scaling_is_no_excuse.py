@@ -21,7 +21,7 @@ def scaled(replicas: int, *machines: Machine) -> Snapshot:
     return snapshot(*machines, at=after(11), pools=(pool(CP), pool(WORKERS, replicas=replicas, generation=2)))
 
 
-def test_scale_up_does_not_violate_the_budget_if_the_run_sees_new_machines_before_the_replicas_change() -> None:
+def test_scale_up_is_no_budget_violation_even_if_its_machines_are_seen_before_the_new_replica_count() -> None:
     early = replace(snapshot(*ROLLING, *MORE, at=after(10)), whole=False)
     verdict = last([snapshot(*ROLLING), early, scaled(5, *ROLLING, *MORE)], parameters(), WORKERS)
     assert rules(verdict) == {"replicas"}
@@ -41,7 +41,7 @@ def test_scale_up_does_not_violate_the_budget_if_the_run_sees_new_machines_befor
         (2, (starting("w-4"), deleting("w-2"), deleting("w-3")), "G2"),
     ],
 )
-def test_replica_change_exempts_only_as_many_machines_from_the_budget_as_it_adds_or_removes(
+def test_scaling_a_pool_by_n_replicas_exempts_at_most_n_machines_from_the_unavailability_budget(
     replicas: int, machines: tuple[Machine, ...], rule: str
 ) -> None:
     assert rules(last([snapshot(*ROLLING), scaled(replicas, *machines)], parameters(), WORKERS)) == {rule}
@@ -55,7 +55,7 @@ def test_adding_or_deleting_a_whole_pool_is_not_a_budget_violation() -> None:
     assert rules(last([goes], parameters(), WORKERS)) == {"identity"}
 
 
-def test_extra_draining_machine_in_one_pool_does_not_make_up_for_missing_machines_in_another() -> None:
+def test_missing_machines_violate_the_budget_even_if_another_pool_has_a_surplus_machine() -> None:
     pools = (pool(CP), pool(WORKERS), pool(WORKERS, name="other", uid="uid-other", replicas=1))
     machines = (old("w-1"), machine("o-1", pool="other"), deleting("o-2", pool="other"))
     looks = [snapshot(*machines, pools=pools, at=after(second)) for second in (0, 15, 30)]
@@ -63,7 +63,7 @@ def test_extra_draining_machine_in_one_pool_does_not_make_up_for_missing_machine
 
 
 @pytest.mark.parametrize("third", [machine("cp-4"), deleting("cp-2")], ids=["hand-over too long", "two deleting"])
-def test_too_many_machines_down_during_the_last_replacement_are_not_mistaken_for_scaling(third: Machine) -> None:
+def test_preflight_refuses_a_run_if_too_many_machines_are_down_during_the_last_replacement(third: Machine) -> None:
     ending = ask(snapshot(deleting("cp-1", after(-900)), starting("cp-5", after(-1200), node="node-cp-5"), third))
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 
@@ -78,6 +78,6 @@ def test_two_starting_workers_violate_the_budget_if_they_are_not_part_of_a_scale
     assert rules(last([snapshot(*MORE)], parameters(), WORKERS)) == {"G2"}
 
 
-def test_budget_violation_that_scaling_cannot_explain_fails_the_run_without_rereading_the_pools() -> None:
+def test_run_fails_at_once_on_a_budget_violation_that_cannot_be_caused_by_scaling() -> None:
     seen = replace(snapshot(down("w-1"), down("w-2"), old("w-3")), whole=False)
     assert last([seen], parameters(), WORKERS).exit is Exit.REFUSED

@@ -66,7 +66,7 @@ def test_node_that_stopped_reporting_counts_as_down_at_once() -> None:
     assert verdict.exit is Exit.REFUSED
 
 
-def test_machine_last_seen_not_ready_still_counts_as_down_after_its_status_stops_updating() -> None:
+def test_machine_that_was_not_ready_still_counts_as_down_when_its_status_becomes_stale() -> None:
     """The run began during the outage, so there is no earlier poll with connectivity to rely on."""
     fallen = [snapshot(machine("w-1", ready=Ready.FALSE), machine("w-2"), machine("w-3"), cluster=NO_PROBE)]
     fallen.append(snapshot(stale("w-1"), deleting("w-2"), machine("w-3"), cluster=NO_PROBE, at=after(10)))

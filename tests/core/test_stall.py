@@ -30,7 +30,9 @@ def pages(poll: Poll, scope: Scope = WORKERS) -> bool:
 
 
 @pytest.mark.parametrize(("minutes", "stalled"), [(30, False), (41, False), (69, False), (71, True)])
-def test_stall_alert_timer_starts_only_after_min_ready_seconds_has_passed(minutes: int, stalled: bool) -> None:
+def test_time_spent_waiting_for_min_ready_seconds_does_not_count_as_a_stalled_rollout(
+    minutes: int, stalled: bool
+) -> None:
     poll = at(minutes, SETTLING, old("w-2"), old("w-3"))
     assert pages(poll) is stalled
     assert (delay(SETTLING, poll, None) is Delay.STALLED) is stalled
@@ -45,7 +47,7 @@ def test_brief_machine_failure_during_min_ready_seconds_sends_no_urgent_notifica
     assert not pages(at(35, SETTLING, down("w-2", ready_since=after(34 * 60)), old("w-3")))
 
 
-def test_stall_alert_is_not_delayed_by_min_ready_seconds_if_the_pool_has_no_new_machine() -> None:
+def test_stall_alert_ignores_min_ready_seconds_if_all_machines_of_the_pool_are_still_outdated() -> None:
     assert pages(at(30, old("w-1"), old("w-2"), old("w-3")))
 
 
@@ -62,7 +64,7 @@ def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: i
 @pytest.mark.parametrize(
     ("enforce", "budget", "paged"), [("true", "cluster", False), ("true", "scope", True), ("false", "cluster", True)]
 )
-def test_control_plane_stall_pages_an_operator_unless_the_gate_is_waiting_for_a_new_worker(
+def test_operator_is_not_paged_while_the_gate_makes_the_control_plane_wait_for_a_new_worker(
     enforce: str, budget: str, paged: bool
 ) -> None:
     machines = old("cp-1"), old("cp-2"), old("cp-3"), SETTLING, machine("w-2"), machine("w-3")

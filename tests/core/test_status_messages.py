@@ -65,14 +65,14 @@ def found(seen: Snapshot, **told: object) -> list[str]:
         (snapshot(pools=(pool(CP, strategy=Strategy("RollingUpdate", "0", None)), pool(WORKERS))), ("[strategy]",)),
     ],
 )
-def test_identity_replica_and_strategy_changes_during_a_run_are_reported(
+def test_run_reports_a_deleted_cluster_or_pool_and_a_changed_replica_count_or_strategy(
     seen: Snapshot, facts: tuple[str, ...]
 ) -> None:
     (finding,) = found(seen)
     assert says(finding, *facts)
 
 
-def test_new_control_plane_generation_does_not_end_a_control_plane_only_run() -> None:
+def test_run_for_only_the_control_plane_continues_when_the_control_plane_spec_changes() -> None:
     assert found(snapshot(pools=(pool(CP, generation=2),)), scope="control-plane") == []
 
 
@@ -101,7 +101,7 @@ def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() ->
     assert not last_word(leaving).commands
 
 
-def test_machines_progress_rank_increases_with_each_stage_from_creation_to_deletion() -> None:
+def test_lifecycle_stages_of_a_machine_are_numbered_in_order_from_creation_to_deletion() -> None:
     way = (
         starting("w-1"),
         starting("w-1", infrastructure_ready=True),

@@ -156,7 +156,7 @@ def test_outage_timeout_keeps_counting_across_pod_restarts() -> None:
 
 
 @pytest.mark.parametrize("back", [[631], [600, 635], [580, 600, 631]], ids=str)
-def test_step_does_not_fail_with_an_outage_timeout_if_the_api_is_reachable_again_at_the_current_poll(
+def test_step_continues_if_its_first_poll_after_the_outage_timeout_finds_the_workload_api_reachable(
     back: list[int],
 ) -> None:
     """The management API may be down too, so the next poll during an outage can come minutes later."""
@@ -207,7 +207,7 @@ def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
 
 
 @pytest.mark.parametrize("start", [0, 1000])
-def test_ready_machine_whose_status_is_already_stale_at_the_first_poll_counts_as_ready_for_one_minute(
+def test_stale_ready_status_found_at_the_first_poll_is_trusted_for_one_minute(
     start: int,
 ) -> None:
     seconds = (start, start + 30, start + 60, start + 61)
@@ -221,7 +221,7 @@ def test_ready_machine_still_counts_as_ready_for_one_minute_after_its_status_bec
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
 
 
-def test_outage_timeout_starts_at_the_first_poll_that_sees_the_outage() -> None:
+def test_timeout_for_a_workload_api_outage_counts_from_the_first_poll_that_sees_the_outage() -> None:
     step = Step(parameters=parameters(pollInterval="5m"))
     step.see(make_poll(0), make_poll(300, NAMES), make_poll(600, NAMES), make_poll(899, NAMES))
     assert step.see(make_poll(900, NAMES)).exits == [None, None, None, None, Exit.TIMED_OUT]
@@ -276,7 +276,7 @@ def test_preflight_never_reports_the_cluster_as_up_to_date_while_a_machines_stat
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 
-def test_during_a_deletion_another_not_ready_machine_fails_the_run_but_an_unreachable_one_does_not() -> None:
+def test_second_machine_down_during_a_deletion_fails_the_run_unless_an_api_outage_explains_it() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
         make_poll(0, machines=rolling), make_poll(30, NAMES, machines=rolling), make_poll(90, NAMES, machines=rolling)

@@ -46,7 +46,7 @@ def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) 
     return "; ".join(map(str, found))
 
 
-def test_refusal_after_a_failed_run_lists_its_remediation_actions_and_suggests_acknowledge() -> None:
+def test_preflight_refusal_lists_the_failed_runs_remediation_actions_and_suggests_the_acknowledge_flag() -> None:
     said = refused(BREACH, ACT, replace(ACT, run="uid-0", machine="w-0"))
     assert says(said, "[last-run]", "run-1", "10:00 UTC", "reboot of w-1", "two were down ;", "--acknowledge")
     assert "w-0" not in said
@@ -71,14 +71,14 @@ def test_earlier_failed_run_blocks_a_new_run_unless_the_new_run_sets_the_acknowl
     assert refused(BREACH, workflowUid="uid-2") != ""
 
 
-def test_earlier_failure_no_longer_blocks_a_run_once_one_of_that_runs_pools_has_a_new_spec() -> None:
+def test_failed_run_stops_blocking_the_next_run_once_a_pool_that_both_cover_has_a_new_spec() -> None:
     newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
     assert refused(newer, scope="control-plane") != ""
 
 
-def test_after_a_failed_workers_only_run_preflight_also_refuses_a_run_for_the_whole_cluster() -> None:
+def test_failed_run_for_the_workers_blocks_the_next_run_for_the_workers_or_for_the_whole_cluster() -> None:
     """A run's record lists only the pools in its own scope."""
     narrow = replace(BREACH, generations={"uid-workers": 1})
     assert refused(narrow, scope="workers") != ""
@@ -107,7 +107,7 @@ def test_preflight_waits_up_to_a_minute_if_a_machines_reported_status_is_stale()
     assert not too_soon(snapshot(), 0), "all are reported"
 
 
-def test_preflight_waits_for_a_workload_api_outage_to_end_but_does_not_wait_if_the_cluster_is_paused() -> None:
+def test_preflight_waits_for_a_workload_api_outage_to_end_unless_the_cluster_is_paused() -> None:
     away = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     assert too_soon(away, 3_600)
     assert not too_soon(replace(away, cluster=replace(CLUSTER, paused=True)), 0)
@@ -137,14 +137,14 @@ def test_failed_run_does_not_block_the_next_run_once_its_pools_are_up_to_date() 
 
 
 @pytest.mark.parametrize("code", [Exit.INTERRUPTED, Exit.UNREACHABLE, Exit.FORBIDDEN])
-def test_run_ended_by_an_interruption_or_api_error_blocks_the_next_run_only_if_it_remediated_a_machine(
+def test_interrupted_run_blocks_the_next_run_only_if_it_rebooted_or_deleted_a_machine(
     code: Exit,
 ) -> None:
     assert refused(replace(BREACH, exit=code)) == ""
     assert refused(replace(BREACH, exit=code), ACT) != "", "it has done something"
 
 
-def test_run_on_other_pools_does_not_clear_an_earlier_runs_budget_violation() -> None:
+def test_control_plane_budget_violation_still_blocks_new_runs_after_a_workers_only_run() -> None:
     """A control-plane budget violation is followed by a workers-only run."""
     breach = replace(BREACH, generations={"uid-control-plane": 1})
     for code in (0, 4):
@@ -168,5 +168,5 @@ def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_oth
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
-def test_retried_run_still_sees_the_budget_violation_that_failed_the_previous_run() -> None:
+def test_retrying_a_run_keeps_the_stored_failure_of_the_run_before_it() -> None:
     assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

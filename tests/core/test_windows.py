@@ -24,7 +24,7 @@ def test_window_text_is_parsed_into_days_start_duration_and_zone(text: str, expe
 @pytest.mark.parametrize(
     "text", ["22:00", "sat 24:00 1h", "sat 22:00 6", "sa 22:00 6h", "22:00 0s", "22:00 169h", "22:00 1h ../x"]
 )
-def test_malformed_window_text_is_rejected(text: str) -> None:
+def test_parsing_a_malformed_maintenance_window_raises_value_error(text: str) -> None:
     with pytest.raises(ValueError, match="is not a maintenance window"):
         parse_window(text)
 

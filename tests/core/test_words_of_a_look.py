@@ -37,7 +37,7 @@ def healthy(*seconds: float, **changes: object) -> list[Snapshot]:
     return [replace(snapshot(at=after(second), notes=(NOTE,)), **changes) for second in seconds]  # type: ignore[arg-type]
 
 
-def test_verdict_for_a_finished_rollout_has_a_success_message_findings_and_machine_counts() -> None:
+def test_finished_rollout_is_reported_with_a_success_message_findings_and_machine_counts() -> None:
     sentence = "control-plane: all 3 machines are up to date, available and stable"
     assert last(healthy(0, 15, 30), parameters(), CP) == Verdict(Exit.DONE, sentence, NOTED, counts=COUNTS)
 
@@ -57,7 +57,7 @@ def test_timeout_message_names_what_the_run_was_waiting_for() -> None:
     assert says(found.sentence, "10m", "12:00:00 UTC", "w-1: NotReady", "kubectl -n default get machines")
 
 
-def test_timeout_message_says_so_if_the_run_was_only_waiting_for_the_cluster_to_stay_stable() -> None:
+def test_timeout_message_mentions_waiting_for_stability_if_all_machines_are_already_healthy() -> None:
     found = last(healthy(0, 20), parameters(workersTimeout="20s"), WORKERS)
     assert found.exit is Exit.TIMED_OUT
     assert "waiting for stability; " in found.sentence
@@ -94,7 +94,7 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_run_polls_again_as_soon_as_the_grace_period_for_two_down_control_plane_machines_ends(
+def test_next_poll_is_due_no_later_than_when_two_down_control_plane_machines_stop_being_tolerated(
     second: float, within: float
 ) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))

@@ -69,7 +69,7 @@ def test_run_asks_for_approval_only_after_the_soak_time_has_ended() -> None:
     assert_suspended(run, 1)
 
 
-def test_approval_of_an_outdated_spec_lets_one_machine_be_replaced_and_then_the_run_asks_again() -> None:
+def test_run_asks_for_approval_again_after_one_more_machine_if_the_spec_changed_while_it_waited() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("cp")
@@ -96,7 +96,7 @@ def test_run_asks_for_approval_again_if_a_commit_changes_another_pool_while_it_w
     assert_suspended(run.resume(), 1)
 
 
-def test_scaling_workers_keeps_the_approval() -> None:
+def test_pending_approval_stays_valid_when_the_workers_are_scaled_up() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.scale("w", 4)

@@ -87,7 +87,9 @@ def test_run_is_refused_if_a_machine_deployment_sets_max_unavailable_to_two():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("budget_scope", "removed"), [("scope", CP), ("cluster", ["cp-1"])])
-def test_down_worker_blocks_a_control_plane_run_only_with_a_cluster_wide_budget(budget_scope, removed):
+def test_down_worker_blocks_the_control_plane_rollout_only_if_both_share_one_unavailability_budget(
+    budget_scope, removed
+):
     cluster = Cluster("cp")
     cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: faults.not_ready(cluster, "w-2"))
     cluster.run(200, scope="control-plane", budgetScope=budget_scope)
@@ -125,7 +127,7 @@ def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(d
     assert len(cluster.grants) == 1
 
 
-def test_unhealthy_etcd_holds_the_control_plane_although_all_machines_are_ready():
+def test_unhealthy_etcd_blocks_the_control_plane_rollout_although_all_machines_are_ready():
     cluster = Cluster("cp")
     cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: etcd_faults.stop_etcd(cluster, "cp-3"))
     cluster.run(120)

@@ -72,7 +72,7 @@ class Checked(Cluster):
 
 
 @pytest.mark.thorough
-def test_run_waits_for_the_storage_rebuild_after_each_machine_and_neither_times_out_nor_alerts() -> None:
+def test_run_waits_for_storage_to_rebuild_after_each_machine_without_timing_out() -> None:
     cluster = Checked("cp", "w")
     cluster.rebuilds("cp", "w")
     run = cluster.checked(scope="all", stuckAfter="3m")

@@ -18,14 +18,14 @@ def test_no_alert_is_sent_while_a_pool_waits_for_min_ready_seconds_of_the_previo
     assert pages(cluster) == []
 
 
-def test_controller_back_off_sends_no_alert() -> None:
+def test_operator_is_not_paged_while_the_run_waits_for_a_cluster_api_controller_that_is_backing_off() -> None:
     cluster = Cluster("w", workers={"w": 1})
     cluster.back_off()
     cluster.run(scope="workers", stuckAfter="3m").succeeded()
     assert pages(cluster) == []
 
 
-def test_control_plane_rollout_waits_for_a_new_worker_if_the_unavailability_budget_is_cluster_wide() -> None:
+def test_control_plane_rollout_waits_until_a_new_worker_is_available_if_both_share_one_budget() -> None:
     cluster = Cluster("cp", workers={"w": 1})
     cluster.change("w", min_ready=600)
     cluster.scale("w", 2)

@@ -58,7 +58,7 @@ STAGES = {
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("again", [{}, OUTDATED], ids=["up to date", "outdated again"])
 @pytest.mark.parametrize("prefix", ["cp", "w"])
-def test_next_permit_waits_until_the_previous_in_place_update_has_settled(
+def test_next_machine_gets_no_permit_until_90_seconds_after_the_previous_in_place_update(
     prefix: str, again: dict[str, object], stage: str
 ) -> None:
     facts, settled = STAGES[stage]
@@ -75,7 +75,7 @@ def test_workers_get_no_permit_until_the_last_in_place_control_plane_update_has_
     assert len(permitted(Poll(unread, poll.memory, poll.parameters))) == settled
 
 
-def test_scaling_down_a_pool_while_one_machine_is_updated_in_place_gives_no_other_machine_a_permit() -> None:
+def test_scale_down_gets_no_permit_while_a_machine_of_the_pool_is_being_updated_in_place() -> None:
     poll = make_poll(updating("w-1"), old("w-2"), old("w-3"))
     control_plane, workers = poll.snapshot.pools
     smaller = replace(poll.snapshot, pools=(control_plane, replace(workers, replicas=2)))
@@ -130,7 +130,7 @@ def test_worker_without_a_node_gets_a_permit_only_if_it_would_be_deleted_not_upd
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_run_must_still_hold_the_lease_to_permit_a_second_in_place_update_of_a_machine(
+def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_its_lease(
     monkeypatch: pytest.MonkeyPatch, alone: bool
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))

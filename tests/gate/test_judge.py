@@ -27,7 +27,7 @@ def test_safety_checker_of_the_test_suite_reports_permits_that_should_not_have_b
     assert any(objection in violation for violation in cluster.judge.violations)
 
 
-def test_an_ungated_rollout_has_no_permits_and_exceeds_the_budget():
+def test_safety_checker_sees_unpermitted_removals_and_several_machines_down_if_the_gate_is_off():
     cluster = Cluster("cp", "w", enforce=False)
     cluster.advance(200)
     assert [removal.permitted for removal in cluster.judge.removals.values()] == [False] * 6

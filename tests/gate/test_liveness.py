@@ -48,7 +48,7 @@ def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("lag", [0.05, 3])
-def test_run_succeeds_even_if_the_admission_policy_briefly_sees_an_outdated_rollout_permit(lag):
+def test_run_succeeds_even_if_the_admission_policy_sees_changes_to_the_rollout_permit_with_a_delay(lag):
     cluster = Cluster("cp")
     cluster.admission.lag = lag
     permits.patch(cluster, message="the previous run has just ended")
@@ -130,7 +130,7 @@ def test_run_logs_who_opened_the_gate_for_a_pool_and_does_not_report_its_removal
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("target", ["machine", "pool"])
-def test_unused_manual_override_counts_against_the_unavailability_budget_and_delays_the_next_permit(target):
+def test_next_permit_is_delayed_while_an_operators_gate_override_is_still_unused(target):
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.back_off()
     if target == "pool":

@@ -26,7 +26,7 @@ def test_minor_upgrade_under_a_cluster_wide_budget_replaces_the_control_plane_fi
     assert (cluster.removed, cluster.judge.peak) == (CP + W, 1)
 
 
-def test_rollout_permit_status_message_names_the_machine_that_the_gate_is_holding():
+def test_rollout_permit_status_message_names_the_machine_whose_removal_is_blocked():
     cluster = Cluster("cp", "w")
     cluster.run(10)
     assert "w-1 is held" in permits.status(cluster)["message"]
@@ -40,7 +40,7 @@ def test_run_with_scope_control_plane_grants_no_permit_for_workers():
 
 
 @pytest.mark.thorough
-def test_workers_wait_for_an_unsettled_control_plane():
+def test_workers_get_no_permit_while_a_control_plane_machine_is_not_ready():
     cluster = Cluster("w")
     cluster.on_removal("w-1", faults.not_ready, cluster, "cp-2")
     cluster.at(120, lambda: faults.recover(cluster, "cp-2"))
@@ -117,14 +117,14 @@ def test_workers_only_run_ends_when_a_control_plane_commit_arrives(change, durin
 @pytest.mark.thorough
 @pytest.mark.parametrize("change", [{"config": "9"}, {"version": NEW}], ids=["config", "version"])
 @pytest.mark.parametrize("during", ["cp-2", "w-1", "w-3"])
-def test_run_with_scope_all_also_rolls_out_a_later_control_plane_commit(during, change):
+def test_run_with_scope_all_succeeds_if_another_control_plane_commit_arrives_during_the_rollout(during, change):
     cluster = Cluster("cp", "w")
     cluster.on_removal(during, cluster.change, "cp", **change)
     cluster.run().succeeded()
 
 
 @pytest.mark.thorough
-def test_control_plane_progress_keeps_the_workers_step_from_timing_out():
+def test_workers_step_does_not_time_out_while_the_control_plane_is_making_progress():
     cluster = Cluster("w")
     cluster.on_removal("w-1", cluster.commit, "cp")
     for name in ("cp-4", "cp-5", "cp-6"):

@@ -10,7 +10,7 @@ from tests.gate.harness import CP, NEW, Cluster, W
 
 
 @pytest.mark.thorough
-def test_broken_worker_is_replaced_before_the_remaining_control_plane_machines_but_not_at_the_same_time():
+def test_run_replaces_a_broken_worker_between_two_control_plane_machine_replacements():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=120)
     faults.not_ready(cluster, "w-3")
@@ -30,7 +30,7 @@ def test_run_replaces_a_down_machine_first_if_that_machine_uses_up_the_unavailab
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_run_is_refused_while_too_many_machines_are_down_and_names_a_machine_to_open_the_gate_for(down):
+def test_run_refused_because_too_many_machines_are_down_suggests_the_gate_open_command(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
@@ -47,7 +47,7 @@ def test_run_is_refused_while_too_many_machines_are_down_and_names_a_machine_to_
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
 
 
-def test_workers_only_run_replaces_a_broken_worker_then_fails_because_the_control_plane_is_outdated():
+def test_workers_only_run_replaces_only_the_broken_worker_and_fails_if_the_control_plane_is_outdated():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
@@ -107,7 +107,7 @@ def test_scaling_an_up_to_date_deployment_needs_no_permit():
     assert (len(cluster.grants), run.logged("unpermitted")) == (3, "")
 
 
-def test_run_suggests_gate_open_if_a_missing_worker_and_a_control_plane_upgrade_block_each_other():
+def test_run_suggests_the_gate_open_command_if_a_missing_worker_deadlocks_a_control_plane_upgrade():
     cluster = Cluster()
     cluster.change("cp", version=NEW)
     faults.delete(cluster, "w-1")
@@ -134,7 +134,7 @@ def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_
     assert (cluster.removed[0], cluster.judge.peak) == ("w-3", 1)
 
 
-def test_powered_off_worker_gets_no_permit_even_though_its_name_is_first_in_the_deletion_order():
+def test_powered_off_worker_gets_no_permit_and_the_run_suggests_the_delete_machine_annotation():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-1")
     cluster.advance(720)
@@ -212,7 +212,7 @@ def test_revert_recovers_from_a_broken_control_plane_change():
 
 
 @pytest.mark.thorough
-def test_run_asks_to_annotate_a_broken_control_plane_machine_for_deletion_after_a_fix_is_committed():
+def test_run_logs_the_command_that_annotates_a_broken_control_plane_machine_for_deletion():
     cluster = corrected("cp", "roll-forward", ready=NEVER)
     cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
     run = cluster.run()
@@ -223,7 +223,7 @@ def test_run_asks_to_annotate_a_broken_control_plane_machine_for_deletion_after_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fix", ["revert", "roll-forward"])
-def test_new_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_after_a_fixing_commit(fix):
+def test_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_after_the_spec_is_fixed(fix):
     cluster = corrected("cp", fix, boot=NEVER)
     run = cluster.run()
     assert run.exit == 4
@@ -246,7 +246,7 @@ def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(poo
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
-def test_old_machine_set_that_cannot_create_its_missing_machine_gets_a_permit_to_scale_to_zero():
+def test_run_permits_scaling_an_old_machine_set_to_zero_if_that_set_cannot_create_machines():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
@@ -260,7 +260,7 @@ def test_old_machine_set_that_cannot_create_its_missing_machine_gets_a_permit_to
 
 
 @pytest.mark.thorough
-def test_after_a_new_commit_the_new_machine_that_never_became_ready_is_removed_before_healthy_ones():
+def test_after_a_fixing_commit_the_worker_that_never_became_ready_is_the_first_to_be_replaced():
     cluster = Cluster("w")
     cluster.plan("w-5", ready=NEVER)
     assert cluster.run().exit == 4
@@ -271,7 +271,7 @@ def test_after_a_new_commit_the_new_machine_that_never_became_ready_is_removed_b
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("replicas", [1, 2, 4])
-def test_commit_that_fixes_a_broken_change_may_also_scale_the_pool(replicas):
+def test_rollout_succeeds_if_the_pool_is_also_scaled_when_a_broken_commit_is_fixed(replicas):
     cluster = corrected("w", "roll-forward", ready=NEVER)
     cluster.scale("w", replicas)
     cluster.advance(60)

@@ -20,7 +20,7 @@ def cluster():
     return cluster
 
 
-def test_run_waits_out_controller_back_off_and_logs_a_command_that_makes_the_controller_retry(cluster):
+def test_run_logs_a_command_that_forces_a_retry_while_it_waits_for_a_controller_in_back_off(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
@@ -66,7 +66,7 @@ def test_permit_is_revoked_during_a_workload_api_outage(cluster):
     assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
 
 
-def test_permit_regranted_after_revocation_is_stored_with_its_replacement_record(cluster):
+def test_replacement_record_is_written_with_every_permit_even_one_that_was_revoked_and_granted_again(cluster):
     recorded = []
 
     def note(body, send):
@@ -95,7 +95,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
 
 
 @pytest.mark.thorough
-def test_budget_is_not_exceeded_if_a_stale_admission_cache_lets_a_controller_use_a_revoked_permit(cluster):
+def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_after_its_revocation(cluster):
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
     cluster.after(63, faults.recover, cluster, "c-1")

@@ -81,7 +81,7 @@ def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_or_has_an
 @pytest.mark.parametrize(
     ("windows", "period", "warned"), [("00:00 18m", "0s", True), ("00:00 1h", "0s", False), ("00:00 18m", "1m", False)]
 )
-def test_run_warns_if_the_window_is_too_short_for_controller_back_off_plus_one_replacement(
+def test_run_warns_if_controller_back_off_leaves_too_little_of_the_window_to_replace_one_machine(
     windows: str, period: str, warned: bool
 ) -> None:
     run = metal("w").run(MINUTE, windows=windows, syncPeriod=period, scope="workers", **TIMEOUTS)

@@ -90,7 +90,7 @@ def test_a_run_that_lost_the_lease_revokes_its_own_permit(fence):
     assert not cluster.unrevoked
 
 
-def test_permit_write_that_arrives_after_the_exit_handler_has_run_is_rejected():
+def test_delayed_write_cannot_grant_a_permit_after_the_exit_handler_has_run():
     cluster = Cluster("cp")
     run = Run(cluster)
 

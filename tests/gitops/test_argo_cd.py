@@ -74,7 +74,7 @@ def test_overrides_for_one_machine_and_one_pool_survive_self_heal(site: Installa
     ]
 
 
-def test_namespace_label_disables_the_gate_even_with_argo_cd_self_heal_and_a_missing_permit_crd(
+def test_emergency_namespace_label_disables_a_broken_gate_despite_argo_cd_self_heal(
     site: Installation,
 ) -> None:
     lab, repository = site.lab, site.repository

@@ -41,7 +41,7 @@ def health(item: Object, overrides: dict[str, str], folder: Path) -> str | None:
         pytest.param(at("workers-gone", DEPLOYMENTS), "Healthy", id="mid-rollout, so the default is no gate either"),
     ],
 )
-def test_argo_cds_built_in_machine_deployment_check_can_block_a_sync_wave_but_the_exported_one_cannot(
+def test_exported_argo_cd_check_reports_a_machine_deployment_healthy_where_the_built_in_check_does_not(
     change: Object, default: str, tmp_path: Path
 ) -> None:
     deployment = at("created", DEPLOYMENTS) | change

@@ -102,7 +102,7 @@ def test_next_run_executes_after_machine_hook_for_a_manually_deleted_machine():
 
 
 @pytest.mark.parametrize(("pool", "replicas"), [("w", 1), ("cp", 3)])
-def test_scale_down_runs_after_hooks_for_all_removed_machines_but_before_hooks_only_if_a_permit_is_used(pool, replicas):
+def test_every_machine_removed_by_a_scale_down_gets_its_after_machine_hook(pool, replicas):
     lab = Hooked("a", workers={"a": 1, "w": 3}, control_planes=5 if pool == "cp" else 3)
     lab.run().succeeded()
     lab.scale(pool, replicas)

@@ -78,7 +78,7 @@ def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
     ],
 )
-def test_before_machine_hook_must_run_again_unless_it_succeeded_for_the_same_machine_and_attempt(memory, phases):
+def test_before_machine_hook_must_run_again_if_it_failed_or_ran_for_another_replacement(memory, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
     assert lacking(make_poll(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
 
@@ -122,7 +122,7 @@ def test_after_machine_hook_is_due_once_the_old_machine_is_gone_and_any_replacem
         (HookRun(7, BEFORE, ("too-long",)), {"too-long": ""}),
     ],
 )
-def test_record_of_a_removed_machine_stores_the_results_of_its_successful_before_machine_hooks(run, prepared):
+def test_output_of_successful_before_machine_hooks_is_saved_when_the_machine_is_removed(run, prepared):
     poll = control_plane(memory=in_round("cp-1", run))
     assert (departure_of(poll, "cp-1"), departure_of(poll, "cp-0")) == (
         replace(KNOWN, prepared=prepared),
@@ -145,15 +145,13 @@ def test_pending_hook_inputs_are_discarded_once_the_machines_pool_has_no_hooks_c
     ],
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
-def test_replacement_record_stores_the_inputs_for_after_machine_hooks_once_the_machine_has_a_permit(
-    record, stored, result, expected
-):
+def test_inputs_for_a_machines_after_machine_hooks_are_saved_once_it_has_a_permit(record, stored, result, expected):
     memory = in_round("cp-1", ran(BEFORE, prepare=result))
     poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_inputs_stored_for_after_machine_hooks_are_dropped_if_the_permit_is_gone_or_the_pool_is_deleted():
+def test_saved_after_machine_hook_inputs_are_discarded_if_the_machines_permit_or_pool_is_gone():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -179,14 +177,16 @@ def test_after_machine_hooks_are_queued_exactly_once_for_a_removed_machine(store
 
 
 @pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
-def test_new_machine_that_disappears_between_polls_without_a_permit_gets_its_own_after_machine_hooks(permitted, added):
+def test_after_machine_hooks_are_queued_for_a_new_machine_that_disappeared_without_a_permit(permitted, added):
     stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
     record = opened("cp-0", departed="cp-9", departed_at=ago(5))
     assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
 
 
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
-def test_record_whose_old_and_new_machine_are_the_same_runs_after_hooks_only_for_an_in_place_update(in_place, expected):
+def test_after_machine_hooks_run_for_a_machine_that_was_not_replaced_only_if_it_was_updated_in_place(
+    in_place, expected
+):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
     assert with_pending_hooks(control_plane(), record).pending == expected
 
@@ -201,7 +201,7 @@ def test_record_whose_old_and_new_machine_are_the_same_runs_after_hooks_only_for
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_new_machine_counts_as_available_only_from_when_its_last_after_machine_hook_succeeded(
+def test_new_machines_available_time_is_reset_when_its_last_after_machine_hook_succeeds(
     pending, failure, since, left, expected
 ):
     record = replace(PENDING, pending=pending, available_at=since)

@@ -29,7 +29,7 @@ def test_before_machine_hook_result_survives_a_pod_kill_right_after_the_permit_i
 
 
 @pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
-def test_stop_during_a_hook_runs_the_after_rollout_hook_and_the_next_run_finishes_the_rollout(phase):
+def test_run_that_is_stopped_during_a_hook_still_calls_the_after_rollout_hook(phase):
     lab = Hooked("w", workers={"w": 2})
     lab.seconds_of[phase] = 60
     lab.during(phase, lab.after, 10, lab.lose_pod)

@@ -61,21 +61,21 @@ def test_per_machine_workflow_steps_count_as_active_while_running_or_about_to_st
 @pytest.mark.parametrize(
     ("key", "size", "full"), [("compressedNodes", FULL, True), ("compressedNodes", 9, False), ("message", FULL, False)]
 )
-def test_large_workflow_counts_as_at_its_size_limit_only_if_argo_has_already_compressed_its_nodes(key, size, full):
+def test_workflow_is_considered_near_argos_size_limit_only_if_its_compressed_status_is_large(key, size, full):
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_only_succeeded_pods_determine_which_machine_replacement_the_workflow_displayed_last():
+def test_number_of_the_latest_machine_replacement_in_the_argo_ui_is_read_only_from_succeeded_pods():
     phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
 
-def test_skipped_argo_step_does_not_count_as_a_machine_replacement_in_its_pool():
+def test_per_machine_step_that_argo_skipped_is_not_counted_as_a_machine_replacement():
     nodes = {kind: node("machine", kind=kind, inputs=inputs(pool=kind)) for kind in ("Steps", "Skipped")}
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_steps_that_run_a_machines_hooks_find_the_workers_step_that_runs_in_parallel_with_them():
+def test_lookup_of_the_supervising_workers_step_returns_the_one_in_the_same_group_of_argo_nodes():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -108,7 +108,7 @@ def test_message_from_argo_is_reported_if_hooks_fail_before_any_pod_is_created()
 @pytest.mark.parametrize(
     ("answers", "writes"), [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), TRIES), (NotFound("gone"), 1)]
 )
-def test_argo_progress_of_a_finished_step_is_set_to_complete_and_write_errors_are_ignored(answers, writes):
+def test_progress_of_a_finished_argo_step_is_set_to_complete_on_a_best_effort_basis(answers, writes):
     cluster = Mock(get=Mock(return_value={"progress": "0/40", "kind": "K"}), update=Mock(side_effect=answers))
     count_as_one(cluster, "argo", "node-1")
     assert [call.args[1:] for call in cluster.update.mock_calls] == [

@@ -47,7 +47,7 @@ def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_argo_ui_shows_each_replaced_machine_as_succeeded_once_and_at_most_two_other_machine_entries(seed):
+def test_argo_ui_shows_exactly_one_succeeded_entry_for_each_replaced_machine(seed):
     lab, parameters = random_rollout(Random(seed))
     outdated = {machine.name for machine in lab.machines() if not machine.up_to_date}
     run = lab.run(20000, **parameters)

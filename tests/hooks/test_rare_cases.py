@@ -40,7 +40,7 @@ def gate_waits_for_hook(lab, name, monkeypatch):
 
 
 @pytest.mark.parametrize(("pool", "n"), [("w", 3), ("cp", 1)])
-def test_next_run_retries_a_failed_after_machine_hook_if_the_new_machine_needs_it_to_become_ready(pool, n, monkeypatch):
+def test_next_run_retries_a_failed_after_machine_hook_although_the_new_machine_is_not_ready_yet(pool, n, monkeypatch):
     lab = Hooked(pool)
     gate_waits_for_hook(lab, f"{pool}-{n + 3}", monkeypatch)
     lab.fail(AFTER, f"{pool}-{n}")
@@ -119,7 +119,7 @@ def copied(run, new):
     new.nodes |= {"old" + k: n for k, n in keep.items()}
 
 
-def test_memoized_argo_resubmit_runs_the_before_rollout_hook_again():
+def test_before_rollout_hook_runs_again_when_a_run_is_resubmitted_with_argos_memoized_option():
     lab = Hooked("w", workers={"w": 2})
     lab.fail(BEFORE, "w-2")
     first = lab.run()

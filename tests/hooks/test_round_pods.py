@@ -66,7 +66,7 @@ class Pod:
         assert self.seconds < 600, "the pod never ends"
 
 
-def test_progress_display_pod_skips_replacements_that_were_abandoned_or_belong_to_another_run():
+def test_pod_that_shows_replacements_in_the_argo_ui_skips_abandoned_ones_and_those_of_other_runs():
     new = numbered(3, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
     untouched = numbered(2, Stage.PREPARE, abandoned="w-3 goes first")
     earlier = NotFound("lease"), Unreachable("down"), lease(numbered(9), run="other"), lease(numbered(1))
@@ -83,11 +83,11 @@ def test_pod_waiting_for_the_next_machine_replacement_exits_when_the_supervising
     assert (pod.result.exit, pod.outputs, pod.seconds >= SILENCE.seconds) == (code, {}, not announced)
 
 
-def test_argo_ui_still_shows_a_machine_that_was_recorded_just_before_the_supervising_step_ended():
+def test_argo_ui_shows_a_machine_even_if_the_supervising_step_ended_just_after_adding_it_to_the_lease():
     assert Pod(NotFound("lease"), lease(numbered(2, Stage.DONE)), step="Succeeded").outputs["machine"] == "w-2"
 
 
-def test_pod_that_waits_for_a_machine_to_be_replaced_outputs_the_values_for_its_after_machine_hooks():
+def test_pod_outputs_the_inputs_for_the_after_machine_hooks_once_the_machine_is_replaced():
     pod = Pod(lease(numbered(2)), lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), stage=Stage.REPLACE)
     assert (pod.result.exit, pod.outputs, pod.seconds) == (Exit.DONE, {"after-machine": "e30="}, 1)
 
@@ -100,12 +100,12 @@ def test_pod_that_waits_for_a_machine_to_be_replaced_outputs_the_values_for_its_
         (lease(numbered(5)), "the step has started again"),
     ],
 )
-def test_progress_display_pod_fails_and_gives_the_reason_if_the_machine_replacement_is_never_completed(seen, why):
+def test_argo_step_that_displays_a_machine_replacement_fails_with_a_reason_if_it_is_left_unfinished(seen, why):
     result = Pod(seen, step="Failed", stage=Stage.REPLACE).result
     assert (result.exit, result.sentence) == (Exit.REFUSED, f"not complete: {why}")
 
 
-def test_pod_that_may_not_read_the_lease_exits_with_the_forbidden_code():
+def test_progress_display_pod_exits_with_the_forbidden_code_if_rbac_denies_reading_the_lease():
     assert Pod(Forbidden("leases")).result.exit is Exit.FORBIDDEN
 
 
@@ -119,7 +119,7 @@ def test_pod_that_may_not_read_the_lease_exits_with_the_forbidden_code():
         (Result(Exit.DONE, ""), {}, "control-plane", None),
     ],
 )
-def test_exit_handler_always_revokes_permits_but_runs_after_rollout_hooks_only_for_pools_that_started(
+def test_exit_handler_calls_the_after_rollout_hooks_of_a_pool_only_if_its_rollout_has_started(
     monkeypatch, result, spec, pool, outcome
 ):
     monkeypatch.setattr(steps, "result_of_run", Mock(return_value=result))

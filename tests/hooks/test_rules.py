@@ -202,7 +202,7 @@ def test_after_machine_hook_is_called_for_the_worker_actually_removed_not_the_pr
     assert (first.machine, first.values["prepared"]) == ("w-3", "disk of w-3" if lab.called(BEFORE, "w-3") else "")
 
 
-def test_pool_specific_hooks_run_only_for_their_pool_and_after_the_cluster_wide_hooks():
+def test_hooks_of_a_pool_run_for_no_other_pool_and_cluster_wide_hooks_run_first():
     hooks = {"": {BEFORE: ["common"]}, "workers/b": ALL}
     lab = Hooked("a", "b", workers={"a": 1, "b": 1}, hooks=hooks)
     lab.run(workerOrder="a,b").succeeded()
@@ -232,7 +232,7 @@ def test_result_of_a_single_before_hook_is_passed_to_an_after_hook_with_a_differ
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["007"]
 
 
-def test_with_several_before_hooks_each_after_hook_gets_the_result_of_the_one_with_its_name():
+def test_each_after_machine_hook_gets_the_result_of_the_before_machine_hook_with_the_same_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["z", "a", "quiet"], AFTER: ["z", "quiet", "other"]}})
     odd = json.dumps({"text": "{{workflow.name}} $(HOME) ü\n"})
     lab.result_of = lambda call: {"z": odd, "a": "007"}.get(call.name, "")
@@ -258,7 +258,7 @@ def test_before_machine_hook_result_that_is_too_large_is_not_passed_to_the_after
 
 
 @pytest.mark.parametrize("when", ["between runs", "during the hook"])
-def test_manually_closing_replacement_record_skips_after_machine_hook(when):
+def test_after_machine_hook_is_skipped_if_an_operator_marks_the_replacement_as_finished(when):
     lab = Hooked("w", workers={"w": 2})
     if when == "between runs":
         lab.fail(AFTER, "w-1", times=9)

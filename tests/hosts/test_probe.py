@@ -82,9 +82,7 @@ def test_hosts_precondition_lists_each_resource_kind_only_once_for_all_pools(kin
 
 
 @pytest.mark.parametrize(("kind", "denied"), [(Sidero, "Server"), (Metal3, "BareMetalHost")])
-def test_if_listing_hosts_is_forbidden_the_precondition_is_unknown_and_the_list_is_not_retried(
-    kind: type[Rack], denied: str
-) -> None:
+def test_hosts_precondition_has_status_unknown_if_rbac_forbids_listing_the_hosts(kind: type[Rack], denied: str) -> None:
     api = Api(rack_of(kind), denied)
     assert [each.status for each in evaluate(api)] == [Status.UNKNOWN] * 2
     assert api.lists.count(denied) == 1

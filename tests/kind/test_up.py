@@ -19,7 +19,7 @@ def test_cluster_up_command_runs_the_install_steps_in_order_when_no_kind_cluster
     assert firsts == sorted(firsts)
 
 
-def test_second_up_creates_and_downloads_nothing(machine: Machine) -> None:
+def test_running_the_cluster_up_command_a_second_time_creates_and_downloads_nothing(machine: Machine) -> None:
     cluster.up("capi", FLAGS)
     machine.called.clear()
     cluster.up("capi", FLAGS)
@@ -27,7 +27,7 @@ def test_second_up_creates_and_downloads_nothing(machine: Machine) -> None:
     assert [line for line in machine.called if "install.yaml" in line] == []
 
 
-def test_half_created_node_is_recreated(machine: Machine) -> None:
+def test_up_deletes_and_recreates_a_half_created_kind_node(machine: Machine) -> None:
     machine.node = "running"
     cluster.up("api", FLAGS)
     assert machine.called.index("docker rm --force --volumes capi-rollout-control-plane") < next(
@@ -44,7 +44,7 @@ def test_up_restarts_a_stopped_kind_node_instead_of_creating_a_new_cluster(machi
     assert not machine.did("kind create")
 
 
-def test_deployments_are_restarted_after_node_was_stopped(machine: Machine) -> None:
+def test_up_restarts_the_kubernetes_deployments_if_the_kind_node_had_been_stopped(machine: Machine) -> None:
     cluster.up("argo", FLAGS)
     machine.node = "exited"
     cluster.up("argo", FLAGS)
@@ -89,7 +89,7 @@ def test_environment_overrides_node_image_argo_manifest_and_clusterctl_config(
     assert machine.did("clusterctl init --wait-providers --config mirror/clusterctl.yaml ")
 
 
-def test_clusterctl_gets_each_provider_as_pinned() -> None:
+def test_clusterctl_init_is_called_with_the_pinned_version_of_each_provider() -> None:
     words = pulled.init(dict.fromkeys(pulled.PROVIDERS, "v1"), config="")
     pairs = set(zip(words[3::2], words[4::2], strict=True))
     assert pairs == {

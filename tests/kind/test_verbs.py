@@ -57,7 +57,7 @@ def test_status_fails_when_deployment_has_no_available_pods(on_kind: Machine, sh
 
 
 @pytest.mark.parametrize(("node", "seen"), [("exited", "exited"), ("", "missing")])
-def test_status_fails_with_hint_when_node_is_stopped_or_missing(
+def test_cluster_status_command_fails_with_a_hint_when_the_kind_node_is_stopped_or_missing(
     on_kind: Machine, shell: Shell, node: str, seen: str
 ) -> None:
     on_kind.node = node

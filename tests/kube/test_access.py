@@ -20,7 +20,7 @@ def test_kind_is_pluralized_to_resource_name(kind: str, resource: str) -> None:
     assert pluralized(kind) == resource
 
 
-def test_validation_explains_why_a_group_or_kind_cannot_be_that_of_an_infrastructure_machine() -> None:
+def test_invalid_api_group_or_kind_for_an_infrastructure_machine_gets_an_explanatory_error() -> None:
     assert no_infrastructure("infrastructure.example.com", "MetalMachine") is None
     expected = "its group is 'apps', expected one like infrastructure.cluster.x-k8s.io"
     assert no_infrastructure("apps", "MetalMachine") == expected

@@ -49,7 +49,7 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
     assert looks[-1][0] - looks[0][0] < 60, "and it does look"
 
 
-def test_requests_of_the_first_poll_do_not_make_the_rate_limiter_delay_the_first_watch_event(
+def test_rate_limiter_does_not_delay_the_reaction_to_the_first_watch_event_after_startup(
     server: Served, time: FakeTime
 ) -> None:
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)

@@ -7,7 +7,7 @@ import pytest
 from tests.mutation.tables import ROOT, modules
 
 
-def test_every_listed_module_and_test_path_exists() -> None:
+def test_every_module_and_test_path_in_the_mutation_testing_config_exists() -> None:
     missing = [path for one in modules() for path in (one.path, *one.tests) if not (ROOT / path).exists()]
     assert modules()
     assert missing == []

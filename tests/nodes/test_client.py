@@ -63,7 +63,7 @@ def members(backends: list[Backend]) -> Servers:
     return Servers(lambda: [each.address for each in backends])
 
 
-def test_measuring_client_counts_an_acknowledged_write_as_lost_if_it_is_later_missing_or_changed(
+def test_client_that_measures_data_loss_counts_a_missing_or_changed_value_as_a_lost_write(
     backends: list[Backend],
 ) -> None:
     writer, stored = Writer(ConfigMaps(Server(backends[0].address))), backends[0].stored
@@ -95,7 +95,7 @@ def test_client_counts_an_acknowledged_write_as_lost_only_if_no_etcd_member_has_
 
 
 @pytest.mark.parametrize("times", [(0, 7, 8, 9), (0, 1, 8, 9), (0, 1, 2, 9)], ids=["first", "between", "last"])
-def test_longest_write_gap_includes_time_before_first_and_after_last_write(
+def test_longest_time_without_a_write_includes_the_start_and_end_of_the_measurement(
     backends: list[Backend], times: tuple[int, ...]
 ) -> None:
     writer = Writer(ConfigMaps(Server(backends[0].address)), iter(times).__next__)
@@ -122,7 +122,7 @@ def test_etcd_voter_count_includes_only_responding_non_learners_that_have_a_lead
         assert voters(servers) == expected
 
 
-def test_error_in_background_measurement_thread_is_raised_when_the_block_ends() -> None:
+def test_error_in_the_background_measurement_thread_is_raised_when_its_context_manager_exits() -> None:
     measured = threading.Event()
 
     def measure() -> int:

@@ -20,7 +20,7 @@ from tests.notify.inbox import receiver as receiver_with
 END = Result(Exit.REFUSED, "two are down")
 
 
-def test_send_has_time_and_size_limits_and_redirect_counts_as_failure(
+def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
@@ -46,7 +46,7 @@ def test_no_warning_is_appended_to_the_status_message_if_the_final_notification_
     assert notify.tell_end(StandingClock(NOON), Mock(**{"send.return_value": None}), ASKED, END, None) == ""
 
 
-def test_run_status_message_gets_no_delivery_warning_when_there_was_nothing_to_roll_out() -> None:
+def test_run_with_nothing_to_roll_out_does_not_warn_about_an_undelivered_final_notification() -> None:
     nothing = Result(Exit.DONE, "converged", Decision.CONVERGED)
     assert notify.tell_end(StandingClock(NOON), Mock(), ASKED, nothing, None) == ""
 

@@ -107,7 +107,9 @@ def while_it_is_paused(step: Reckless) -> None:
         (while_it_is_paused, ["S-6"]),
     ],
 )
-def test_oracle_detects_violation_of_each_safety_rule(wrong: Callable[[Reckless], None], rules: list[str]) -> None:
+def test_safety_checker_of_the_test_suite_detects_a_deliberate_violation_of_each_safety_rule(
+    wrong: Callable[[Reckless], None], rules: list[str]
+) -> None:
     step = Reckless()
     wrong(step)
     assert step.broken == rules, step.judge.offences
@@ -119,7 +121,7 @@ def test_safety_checker_reports_rule_s4_when_a_run_remediates_more_often_than_al
     assert step.broken == ["S-4"]
 
 
-def test_safety_oracle_counts_a_reboot_whose_request_was_lost_but_not_one_that_was_refused() -> None:
+def test_safety_checker_counts_a_lost_reboot_request_as_a_remediation_action_but_not_a_refused_one() -> None:
     step = Reckless()
     for fault, counted in (("refused", 0), ("lost before", 1)):
         faults.reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))

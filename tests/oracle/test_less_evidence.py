@@ -52,7 +52,7 @@ some = pytest.mark.parametrize(
 
 
 @some
-def test_with_complete_api_data_a_machine_is_remediated_only_in_the_scenarios_that_call_for_it(name: str) -> None:
+def test_each_scenario_is_remediated_or_left_alone_as_expected_when_no_api_data_is_hidden(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 

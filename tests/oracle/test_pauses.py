@@ -41,7 +41,7 @@ def test_run_whose_process_was_paused_does_not_remediate_based_on_data_read_befo
         assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
 
 
-def test_safety_oracle_flags_a_reboot_that_is_sent_just_after_another_machine_died() -> None:
+def test_safety_checker_flags_a_reboot_that_is_sent_although_another_machine_has_just_died() -> None:
     """Check that the oracle flags a reboot sent just after a peer machine died.
 
     No client can close this race (F-G10), so it is the positive control for the process-freeze test.
@@ -53,7 +53,9 @@ def test_safety_oracle_flags_a_reboot_that_is_sent_just_after_another_machine_di
 
 @pytest.mark.thorough
 @acting
-def test_frozen_run_does_not_remediate_after_another_run_took_over(name: str, deep: bool) -> None:
+def test_run_that_wakes_up_from_a_freeze_does_not_remediate_if_another_run_has_taken_the_lease(
+    name: str, deep: bool
+) -> None:
     """While the process is frozen, its Workflow ends and another run takes the Lease, remediates and finishes."""
     for request in requests(ACTS[name], deep):
         done: list[int] = []

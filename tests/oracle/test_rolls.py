@@ -78,7 +78,7 @@ def never_refused(roll: Roll) -> None:
         assert run.exit != Exit.DONE or unfinished(simulation, *run.ended) == [], run.log
 
 
-def test_healthy_rollout_is_never_reported_as_unsafe_despite_clock_jumps_delays_or_api_outages(deep: bool) -> None:
+def test_healthy_rollout_is_not_mistaken_for_unsafe_because_of_clock_jumps_delays_or_api_outages(deep: bool) -> None:
     _try(st.builds(Roll, **WORLD, disturbances=disturbances), deep)
 
 

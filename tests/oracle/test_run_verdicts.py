@@ -79,7 +79,7 @@ def test_healthy_rollout_or_scale_up_outside_the_runs_scope_does_not_fail_the_ru
 
 
 @pytest.mark.thorough
-def test_control_plane_run_finishes_its_rollout_and_then_fails_for_a_worker_budget_violation() -> None:
+def test_budget_violation_by_workers_fails_a_control_plane_run_only_once_its_rollout_has_finished() -> None:
     world = rolling(CP)
     world.at(10, lambda: world.change(WORKERS, config="next", max_unavailable=3))
     ended = run(world, scope="control-plane")

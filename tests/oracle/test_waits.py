@@ -38,7 +38,7 @@ BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100)
         ("finishes", SINGLE, {"window": (0, 1)}),
     ],
 )
-def test_safety_checker_detects_a_run_that_skips_or_shortens_a_required_soak_check_approval_or_window(
+def test_safety_checker_detects_a_run_that_does_not_wait_as_long_as_its_config_requires(
     invariant: str, scenario: Scenario, weaker: dict
 ) -> None:
     assert invariant in Rollout(scenario, replace(scenario, **weaker)).play()
@@ -53,7 +53,7 @@ def test_safety_checker_detects_a_run_that_skips_or_shortens_a_required_soak_che
         ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
     ],
 )
-def test_invariant_checker_reports_a_violation_when_a_run_is_given_deliberately_bad_parameters(
+def test_safety_checker_reports_a_violation_for_a_deliberately_misconfigured_run(
     invariant: str, scenario: Scenario, parameters: dict
 ) -> None:
     assert invariant in Rollout(scenario, **parameters).play()
@@ -67,7 +67,7 @@ def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
 
 @pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
 @pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
-def test_next_run_finishes_the_last_machines_soak_or_health_check_after_a_run_is_stopped(
+def test_run_stopped_before_the_last_soak_or_health_check_ends_is_completed_by_the_next_run(
     wait: dict, delay: int
 ) -> None:
     rollout = Rollout(replace(SINGLE, events=(Event("stop", 1, delay),), **wait))
@@ -93,7 +93,7 @@ def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_and_its_h
     assert len(rollout.grants) == fits
 
 
-def test_a_resumed_run_does_not_repeat_the_checks_of_a_finished_step() -> None:
+def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_plane_rollout() -> None:
     """Check that a resumed run does not repeat the control plane's health checks, which would use up each maintenance
     window before any worker is replaced.
     """

@@ -40,7 +40,7 @@ def test_permit_becomes_unusable_once_its_machine_or_machine_set_is_changed_or_r
     assert (found and found.name) == pool
 
 
-def test_revoked_permit_counts_against_the_budget_for_40_seconds_and_a_used_one_not_at_all():
+def test_revoked_permit_still_counts_against_the_budget_for_40_seconds():
     recent, expired, spent = permit("cp-2", revoked=39), permit("cp-3", revoked=40), permit("cp-9")
     by_hand = override("MachineSet", "w-old", generation=1, floor=2)
     poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
@@ -76,7 +76,7 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_manual_override_stands_in_for_a_permit_only_if_it_allows_the_same_machine_removal(entry, by_hand, expected):
+def test_manual_override_counts_as_a_permit_only_for_the_removal_that_it_allows(entry, by_hand, expected):
     assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -125,7 +125,7 @@ GOING = {
 
 
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
-def test_permits_and_machine_set_replica_counts_determine_which_machines_are_about_to_be_removed(state, names):
+def test_upcoming_machine_removals_are_predicted_from_permits_and_machine_set_replicas(state, names):
     poll = make_poll(**state)
     assert [m.name for pool in poll.pools for m in accounting.expected_to_go(poll, pool)] == names
 

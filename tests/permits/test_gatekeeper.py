@@ -75,7 +75,7 @@ def assert_withheld(verdict, text, seconds=2, rule="gate"):
     assert verdict.poll_within == timedelta(seconds=seconds)
 
 
-def test_permit_and_replacement_record_are_written_after_probing_the_admission_policy():
+def test_run_verifies_that_the_admission_policy_is_active_before_it_writes_a_permit():
     step = Step(cp=OLD)
     assert step.after_poll() == WAIT
     assert step.requests[:4] == ["probe", "get Workflow", "get Lease", WRITE]
@@ -107,7 +107,7 @@ def test_permit_is_granted_only_after_all_objects_are_listed_again():
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_run_records_the_new_machine_set_first_and_grants_the_worker_permit_only_at_the_next_poll():
+def test_worker_permit_is_granted_one_poll_after_the_new_machine_set_is_stored_in_the_rollout_permit():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
@@ -121,7 +121,7 @@ def test_once_a_worker_permit_is_used_the_start_of_the_machines_replacement_is_l
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
-def test_rollout_permit_status_is_still_written_with_its_existing_permits_after_argo_stop():
+def test_step_keeps_the_existing_permits_when_it_updates_the_rollout_permit_after_argo_stop():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
     assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
@@ -136,7 +136,7 @@ def test_machine_updated_in_place_can_be_granted_a_second_permit():
 
 
 @pytest.mark.parametrize("change", [{"cluster": HOLD}, {"cp": "old old+marked old"}])
-def test_permit_is_revoked_even_if_the_poll_used_cached_objects_and_the_admission_policy_is_missing(change):
+def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admission_policy(change):
     step = Step(cp=OLD, permits=[CP1])
     step.policy = None
     step.put("Lease", NAME)
@@ -169,7 +169,7 @@ def test_no_permit_is_granted_if_the_policy_is_missing_the_run_is_stopped_or_the
     assert (step.unrevoked, step.events) == ([], [])
 
 
-def test_nothing_is_written_when_the_rollout_permit_object_does_not_exist():
+def test_step_writes_no_permit_when_the_rollout_permit_object_does_not_exist():
     step = Step(cp=OLD)
     del step.objects["RolloutPermit", NAME]
     assert step.after_poll(whole=False) == WAIT
@@ -210,7 +210,7 @@ def test_retry_delay_doubles_up_to_a_minute_and_resets_after_success():
     assert_withheld(step.after_poll(), "no admission policy", 2)
 
 
-def test_step_waits_until_it_holds_the_lease_and_fails_the_run_if_it_loses_the_lease():
+def test_step_grants_no_permit_before_it_holds_the_lease_and_fails_if_it_loses_the_lease():
     step = Step(cp=OLD, acquire=False)
     assert_withheld(step.after_poll(), "the Lease is not held", 15, "fence")
     step.keeper.session.fence.lost = "the Lease was deleted"
@@ -225,7 +225,7 @@ def test_no_permit_is_granted_at_the_poll_in_which_the_step_finishes():
     assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
 
 
-def test_lease_that_alerts_an_operator_is_written_only_when_the_alert_starts_or_ends():
+def test_needs_attention_alert_is_written_to_its_lease_only_when_it_starts_or_ends():
     step = Step(memory=HELD_SINCE)
     step.errors["get attention"] = [Unreachable("down")]
     assert (step.after_poll(), step.attention) == (WAIT, None)
@@ -262,13 +262,13 @@ def test_workflow_object_is_read_on_each_poll_while_hooks_are_running():
     assert step.keeper.with_workflow(step.poll()).memory.workflow.display == Display(templates=frozenset({"main"}))
 
 
-def test_last_known_suspend_state_is_kept_when_the_workflow_cannot_be_read():
+def test_run_still_counts_as_suspended_when_its_workflow_cannot_be_read():
     step = Step(**SUSPENDED)
     step.errors["get Workflow"] = [Unreachable("down")]
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
 
 
-def test_run_does_not_fetch_its_argo_workflow_while_the_admission_policy_is_missing():
+def test_gatekeeper_skips_reading_the_argo_workflow_if_the_admission_policy_is_not_installed():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
@@ -276,7 +276,7 @@ def test_run_does_not_fetch_its_argo_workflow_while_the_admission_policy_is_miss
     assert "get Workflow" not in step.requests
 
 
-def test_waiting_run_revokes_its_permits_and_stores_the_time_since_which_it_has_been_blocked():
+def test_waiting_run_revokes_its_permits_and_records_when_it_became_blocked():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.edit_gate(current_sets={"w": "w-new"})
     step.keep_closed()
@@ -301,7 +301,7 @@ def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
 
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
-def test_waiting_run_revokes_nothing_if_it_does_not_hold_the_lease_or_the_rollout_permit_is_missing(has_lease):
+def test_waiting_run_does_not_try_to_revoke_permits_without_the_lease_or_a_rollout_permit_object(has_lease):
     step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
@@ -318,7 +318,7 @@ def test_step_revokes_its_permits_and_clears_the_needs_attention_alert_when_it_f
     assert step.events[1:] == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
-def test_suspending_a_run_saves_its_replacement_records_and_when_it_began_to_wait_for_an_operator():
+def test_unfinished_machine_replacements_are_saved_in_the_rollout_permit_when_a_run_is_suspended():
     step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")
@@ -333,7 +333,7 @@ def test_a_failed_revocation_is_reported_and_not_logged_as_done():
     assert step.events == []
 
 
-def test_a_step_without_the_lease_logs_no_revocation():
+def test_step_that_does_not_hold_the_lease_neither_revokes_permits_nor_logs_a_revocation():
     step = Step(cp=OLD, permits=[CP1], acquire=False)
     step.put("Lease", NAME, spec={"holderIdentity": "other"})
     step.finish()

@@ -61,7 +61,7 @@ ALWAYS = {
 
 @pytest.mark.parametrize("workers", [OLD, HOSTLESS])
 @pytest.mark.parametrize(("state", "expected"), **cases(ALWAYS))
-def test_blockers_such_as_a_paused_cluster_withhold_the_permit_whether_or_not_the_machine_has_a_host(
+def test_blocker_such_as_a_paused_cluster_withholds_the_permit_even_for_a_machine_with_no_host(
     state, expected, workers
 ):
     check("w", {"w": workers} | state, expected)
@@ -138,7 +138,7 @@ ORDER = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
-def test_healthy_worker_gets_no_permit_while_other_machines_must_be_replaced_first(state, expected):
+def test_healthy_worker_gets_no_permit_before_its_turn_in_the_rollout_order(state, expected):
     check("w", state, expected)
 
 
@@ -270,7 +270,7 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_which_rules_withhold_a_permit_depends_on_whether_the_machine_is_broken_degraded_or_healthy(
+def test_each_rule_that_withholds_permits_applies_to_broken_degraded_or_healthy_machines_as_expected(
     state, rule, held, kind
 ):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)

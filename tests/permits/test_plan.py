@@ -59,7 +59,7 @@ def test_each_of_a_pools_two_pending_machine_removals_gets_its_own_reason_for_wa
     assert turn.hold.text == turn.waits[0].text
 
 
-def test_run_keeps_waiting_despite_a_too_short_maintenance_window_while_the_workflow_is_suspended():
+def test_too_short_maintenance_window_does_not_end_a_run_whose_workflow_is_suspended():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
     assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
@@ -78,7 +78,7 @@ def test_control_plane_step_permits_removing_a_worker_only_if_that_worker_is_bro
     assert list(wanted(make_poll(**state), step)) == permits
 
 
-def test_rollout_permit_names_the_up_to_date_machine_set_only_for_pools_that_currently_have_a_permit():
+def test_up_to_date_machine_set_is_recorded_only_for_pools_that_have_a_permit():
     assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
@@ -94,7 +94,7 @@ WORK = {
 
 
 @pytest.mark.parametrize(("state", "work", "repairs"), **cases(WORK))
-def test_run_has_work_left_only_if_a_removal_or_repair_is_pending_in_a_pool_that_it_rolls_out(state, work, repairs):
+def test_run_has_work_left_while_a_pool_in_its_scope_needs_a_machine_removed_or_repaired(state, work, repairs):
     poll = make_poll(**state)
     assert (has_work(poll), has_repairs(poll)) == (work, repairs)
 
@@ -131,13 +131,13 @@ def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_canno
     assert (found and (found.rule, found.subject)) == expected
 
 
-def test_run_suggests_scope_all_if_a_pool_outside_its_scope_must_replace_a_new_machine_again():
+def test_run_suggests_submitting_with_scope_all_if_a_new_machine_outside_its_scope_must_be_replaced():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
-def test_pool_is_permanently_blocked_if_waiting_cannot_clear_the_rule_that_blocks_it(rule):
+def test_pool_counts_as_permanently_blocked_under_rules_such_as_version_skew_that_waiting_cannot_fix(rule):
     assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).final
 
 

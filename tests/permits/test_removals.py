@@ -29,13 +29,13 @@ def test_each_removal_is_classified_by_the_state_of_its_machine_such_as_healthy_
     assert loss_of(poll, machine_of(poll, f"{pool}-1")) is loss
 
 
-def test_only_the_removal_of_a_healthy_machine_counts_as_a_loss_of_availability():
+def test_only_removing_a_healthy_machine_uses_up_the_unavailability_budget():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
     assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
 
 
-def test_removal_is_printed_as_its_machine_name_or_as_an_unfilled_replica_of_its_machine_set():
+def test_removal_is_described_by_its_machine_name_or_by_its_machine_set_if_it_has_no_machine():
     assert str(Removal(permit("w-old", 2), (machine_of(make_poll(), "w-1"),), Loss.HEALTHY)) == "w-1"
     assert str(Removal(permit("w-old", 2), (), Loss.NOTHING)) == "an unfilled replica of MachineSet w-old"
 
@@ -105,7 +105,7 @@ def test_healthy_worker_is_removed_only_from_the_oldest_machine_set():
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_ready_count_in_a_permit_is_the_minimum_of_status_ready_replicas_and_the_machines_seen_ready(
+def test_permit_records_the_lower_of_the_machine_sets_ready_replicas_and_its_observed_ready_machines(
     reported, expected
 ):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))

@@ -29,7 +29,7 @@ def close(api):
     return revoke_all(api, api, api.parameters, "done")
 
 
-def test_end_of_run_revokes_all_permits_and_clears_the_needs_attention_lease():
+def test_end_of_a_run_revokes_all_permits_and_clears_the_signal_that_an_operator_is_needed():
     api = with_a_permit(run="argo/earlier")
     api.ahead = timedelta(seconds=7)
     api.put("Lease", ATTENTION, spec={"renewTime": "2026-01-01T11:00:00.000000Z"})
@@ -55,7 +55,7 @@ WRITERS = {
 
 
 @pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
-def test_run_does_not_revoke_the_permits_of_another_live_run_unless_it_holds_the_lease(holder, run, gate, writes):
+def test_run_must_hold_the_lease_to_revoke_the_permits_of_another_live_run(holder, run, gate, writes):
     api = with_a_permit(run, **gate)
     api.start("other")
     api.put("Lease", NAME, spec={"holderIdentity": holder})
@@ -104,7 +104,7 @@ def test_revoking_permits_fails_without_retry_when_the_lease_is_malformed():
 
 
 @pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
-def test_exiting_step_saves_its_unfinished_machine_replacements_unless_someone_else_edited_the_list(stored, names):
+def test_exiting_step_saves_its_replacement_records_unless_the_stored_ones_changed_since_its_last_poll(stored, names):
     api = with_a_permit()
     if stored == "never-written":
         api.edit_gate(records=Records())
@@ -117,7 +117,7 @@ def test_exiting_step_saves_its_unfinished_machine_replacements_unless_someone_e
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_failed_update_of_the_needs_attention_alert_is_retried_only_if_the_error_is_transient(error, settled):
+def test_publishing_that_a_run_needs_an_operator_is_retried_only_after_a_transient_error(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

@@ -78,5 +78,5 @@ UNFINISHED = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
-def test_rollout_of_unsupported_control_plane_is_detected_from_versions_and_counts(state, expected):
+def test_rollout_of_an_unsupported_control_plane_is_inferred_from_versions_and_machine_counts(state, expected):
     assert_findings(unfinished_control_plane(make_poll(**UNSUPPORTED | state)), expected)

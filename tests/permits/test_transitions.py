@@ -17,7 +17,7 @@ def times(permits):
     return [(each.name, each.granted_at, each.revoked_at) for each in permits]
 
 
-def test_revoking_permits_leaves_those_that_are_still_wanted_or_already_revoked_unchanged():
+def test_only_active_permits_that_are_no_longer_needed_are_revoked():
     after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
     assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
 
@@ -78,5 +78,5 @@ DEADLINES = {
 
 
 @pytest.mark.parametrize(("state", "seconds"), **cases(DEADLINES))
-def test_next_poll_is_scheduled_for_the_next_timer_that_could_change_the_permits(state, seconds):
+def test_next_poll_is_scheduled_for_the_earliest_time_at_which_the_permits_could_change(state, seconds):
     assert next_deadline(make_poll(**state)) == timedelta(seconds=seconds)

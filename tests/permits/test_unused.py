@@ -79,7 +79,7 @@ ANNOTATIONS = {
 
 
 @pytest.mark.parametrize(("state", "rule", "machine", "change"), **cases(ANNOTATIONS))
-def test_delete_machine_annotation_is_suggested_if_provider_may_pick_an_unpermitted_machine(
+def test_run_suggests_the_delete_machine_annotation_if_the_provider_may_pick_the_wrong_machine(
     state, rule, machine, change
 ):
     (found,) = unused_permits(make_poll(**state))
@@ -95,7 +95,7 @@ def test_unused_permit_message_suggests_a_controller_log_command_for_every_provi
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
-def test_unused_permit_delays_the_run_timeout_by_up_to_17_minutes_whatever_the_sync_period(period):
+def test_run_allows_a_controller_17_minutes_to_use_its_permit_regardless_of_the_sync_period(period):
     waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 

@@ -34,7 +34,7 @@ def change(folder: Path, before: str, after: dict[str, str]) -> Files:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("before", "after"), [(True, True), (False, True), (True, False)])
-def test_plan_assumes_enforce_mode_only_if_admission_policy_exists_before_and_after_commit(
+def test_plan_assumes_watch_mode_for_a_commit_that_adds_or_removes_the_admission_policy(
     tmp_path: Path, before: bool, after: bool
 ) -> None:
     found = of_files(change(tmp_path, GATED if before else CLUSTER, newer("workers", text=GATED if after else CLUSTER)))
@@ -43,7 +43,7 @@ def test_plan_assumes_enforce_mode_only_if_admission_policy_exists_before_and_af
 
 
 @pytest.mark.thorough
-def test_pools_are_listed_in_workflow_template_order(tmp_path: Path) -> None:
+def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_configures(tmp_path: Path) -> None:
     workers, *_ = (each for each in CLUSTER.split("---\n") if "\nkind: MachineDeployment\n" in each)
     text = "---\n".join([workers.replace("homelab-workers", "apps"), GATED, yaml.safe_dump(template.build(SITE))])
     found = of_files(change(tmp_path, text, {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")}))

@@ -40,7 +40,7 @@ def with_template(text: str, exempt: dict[str, object], **more: object) -> str:
         ({"machineDeployments": ["homelab-workers-2"]}, {"homelab-workers", "homelab-cp"}),
     ],
 )
-def test_verify_accepts_the_strategy_and_size_of_an_exempt_pool(
+def test_verify_does_not_report_an_unsafe_strategy_or_size_in_a_pool_that_is_exempt_from_the_gate(
     tmp_path: Path, exempt: dict[str, object], reported: set[str]
 ) -> None:
     text = with_template(CLUSTER.replace(*SURGE).replace("replicas: 3", "replicas: 1"), exempt)
@@ -48,7 +48,7 @@ def test_verify_accepts_the_strategy_and_size_of_an_exempt_pool(
 
 
 @pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["enforce", "watch"])
-def test_verify_warns_of_the_ondelete_worker_strategy_in_enforce_mode_and_rejects_it_in_watch_mode(
+def test_verify_reports_ondelete_workers_as_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
     tmp_path: Path, text: str, level: str
 ) -> None:
     found = ruled(tmp_path, {"x.yaml": text.replace("type: RollingUpdate", "type: OnDelete")}, pools)
@@ -84,7 +84,7 @@ def test_plan_reports_that_a_pool_exempt_from_the_gate_can_roll_out_without_perm
 
 
 @pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
-def test_plan_fails_for_nonzero_max_surge_but_only_warns_if_the_commit_also_changes_other_pools(
+def test_plan_fails_if_the_only_changed_pool_has_max_surge_one_but_just_warns_if_others_change_too(
     tmp_path: Path, others: bool, level: str, code: int
 ) -> None:
     text = GATED.replace(*SURGE)

@@ -75,7 +75,9 @@ def test_changed_patch_is_reported_by_location_without_content(tmp_path: Path) -
         ("configPatches", "[{op: remove, path: /b}, {op: add, path: /a, value: {a: 2}}]"),
     ],
 )
-def test_plan_identifies_a_changed_talos_patch_only_by_its_list_index(field: str, patches: str, tmp_path: Path) -> None:
+def test_plan_shows_the_index_of_a_changed_talos_patch_but_not_its_content(
+    field: str, patches: str, tmp_path: Path
+) -> None:
     """Check that a changed Talos patch is identified only by its list index, without even the keys inside it."""
     two = TALOS.replace("}", f", {field}: {patches}}}")
     committed(written(tmp_path, KUSTOMIZED | edited((TALOS, two))))
@@ -137,7 +139,7 @@ def test_commit_is_infeasible_if_it_rolls_out_several_machine_deployments_or_max
 
 
 @pytest.mark.thorough
-def test_max_surge_of_a_pool_that_the_commit_does_not_roll_out_is_not_an_error(tmp_path: Path) -> None:
+def test_plan_accepts_a_nonzero_max_surge_in_a_pool_that_the_commit_does_not_roll_out(tmp_path: Path) -> None:
     assert errors(change(tmp_path, newer("storage", text=CLUSTER.replace('"0%"', "1")))) == set()
 
 
@@ -159,7 +161,7 @@ def test_plan_does_not_validate_a_cluster_that_the_commit_leaves_unchanged(tmp_p
 
 
 @pytest.mark.thorough
-def test_kustomize_build_failure_is_an_error(tmp_path: Path) -> None:
+def test_plan_reports_a_failed_kustomize_build_as_an_error(tmp_path: Path) -> None:
     found = change(tmp_path, {"lab/kustomization.yaml": "resources: [all.yaml, gone.yaml]\n"})
     assert errors(found) == {"build"}
 
@@ -177,7 +179,9 @@ def test_plan_objects_to_a_minor_upgrade_if_argo_cd_would_wait_for_machine_deplo
 
 
 @pytest.mark.thorough
-def test_workers_must_not_be_newer_than_their_control_plane(tmp_path: Path) -> None:
+def test_plan_reports_an_error_if_the_workers_would_run_a_newer_version_than_their_control_plane(
+    tmp_path: Path,
+) -> None:
     """Check that workers may not be newer than their control plane, unless an annotation skips Cluster API's preflight
     checks.
     """

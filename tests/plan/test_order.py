@@ -25,7 +25,7 @@ def test_control_plane_order_is_oldest_first_then_by_name() -> None:
     assert order(pool(CP), *machines) == ["cp-2", "cp-3", "cp-1"]
 
 
-def test_deleting_machine_is_left_out_of_order() -> None:
+def test_predicted_removal_order_omits_a_machine_that_is_already_being_deleted() -> None:
     assert order(pool(CP), deleting("cp-1"), old("cp-2")) == ["cp-2"]
 
 
@@ -52,7 +52,7 @@ def test_delete_annotated_machines_go_first_then_unhealthy_workers() -> None:
     assert order(pool(CP), old("cp-1"), old("cp-2", goes_first=True)) == ["cp-2", "cp-1"]
 
 
-def test_worker_order_is_uncertain_with_two_old_machine_sets() -> None:
+def test_plan_cannot_predict_the_removal_order_of_workers_from_two_old_machine_sets() -> None:
     two = old("w-1"), old("w-2", outdated=("version v1.34.0, wanted v1.35.1",))
     assert not is_settled(pool(WORKER_SCOPE), two)
     assert is_settled(pool(WORKER_SCOPE), two[:1])

@@ -71,7 +71,7 @@ def test_plan_predicts_no_rejected_pool_deletion_if_argo_cd_would_not_prune_the_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("added", [True, False])
-def test_plan_predicts_no_blocked_deletion_if_the_same_commit_turns_pool_protection_on_or_off(
+def test_plan_does_not_predict_a_blocked_pool_deletion_in_a_commit_that_also_toggles_protection(
     tmp_path: Path, added: bool
 ) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(protect=added), CLUSTER + gate(protect=not added)))) == []

@@ -122,7 +122,7 @@ def test_removing_the_flux_kustomization_counts_as_deleting_all_pools_that_it_ap
 
 
 @pytest.mark.thorough
-def test_a_moved_file_deletes_nothing(tmp_path: Path) -> None:
+def test_plan_predicts_no_machine_deletion_when_a_commit_only_moves_manifests_to_another_file(tmp_path: Path) -> None:
     before = {"lab/all.yaml": CLUSTER, "by.yaml": FLUX}
     found = of_files(compare(tmp_path, before, {"lab/all.yaml": "", "lab/new.yaml": CLUSTER}))
     assert (found.clusters, found.unread, NONE in outputs(found)[0]) == ((), (), True)
@@ -217,7 +217,9 @@ def test_plan_reports_a_commit_that_skips_a_kubernetes_minor_version(
 
 
 @pytest.mark.parametrize("chained", [False, True])
-def test_topology_must_not_skip_minor_version_unless_class_chains_upgrades(chained: bool, tmp_path: Path) -> None:
+def test_plan_rejects_skipping_a_minor_version_unless_the_cluster_class_chains_upgrades(
+    chained: bool, tmp_path: Path
+) -> None:
     versions = topology.changed("class.yaml", "  workers:", "  kubernetesVersions: [v1.37.0, v1.38.0]\n  workers:")
     before = topology.TREE | (versions if chained else {})
     assert skips(of_files(compare(tmp_path, before, topology.changed("lab.yaml", "36.1", "38.0")))) is not chained

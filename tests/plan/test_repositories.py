@@ -70,7 +70,7 @@ def test_removing_defer_upgrade_annotation_is_reported_as_a_change_that_cannot_b
     assert of_files(compare(tmp_path, before, topology.TREE)).unread == ("Cluster default/lab",)
 
 
-def test_plan_reports_no_error_for_a_change_to_the_workers_if_the_control_plane_has_a_single_machine(
+def test_plan_allows_a_worker_upgrade_in_a_cluster_with_a_single_control_plane_machine(
     tmp_path: Path,
 ) -> None:
     single = control_plane(1)
@@ -90,7 +90,7 @@ EMPTY = SURGING.replace("replicas: 4", "replicas: 0")
 
 
 @pytest.mark.parametrize(("before", "after"), [(EMPTY, EMPTY), (EMPTY, SURGING), (SURGING, EMPTY)])
-def test_an_empty_pool_replaces_nothing(before: str, after: str, tmp_path: Path) -> None:
+def test_plan_predicts_no_replacements_for_a_pool_with_zero_replicas(before: str, after: str, tmp_path: Path) -> None:
     found = commit(tmp_path, after.replace(*UPGRADE), before)
     assert (sorted(why(found)), errors(found)) == (["homelab-cp", "homelab-storage"], set())
 
@@ -246,7 +246,7 @@ def test_a_tree_with_only_flux_gets_no_findings_about_argo_cd(tmp_path: Path) ->
 @pytest.mark.parametrize(
     "trace", [{"app.yaml": application("apps", "path: apps")}, {"lab/all.yaml": CLUSTER.replace('"-1"', '"9"')}]
 )
-def test_argo_cd_rules_apply_to_flux_repository_once_it_has_an_application_or_sync_wave(
+def test_argo_cd_sync_waves_are_checked_in_a_flux_repository_that_has_an_application_or_a_sync_wave(
     trace: Manifests, tmp_path: Path
 ) -> None:
     assert "error" in levels(tmp_path, FLUX_ONLY | trace, "waves")

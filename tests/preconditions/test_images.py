@@ -91,7 +91,7 @@ def challenge(realm: str) -> bytes:
         ([reply(302), reply(200)], [UNKNOWN]),
     ],
 )
-def test_image_url_passes_on_200_fails_on_404_or_410_and_is_otherwise_unknown_or_skipped(
+def test_http_response_for_the_image_url_determines_the_result_of_the_image_precondition(
     server: Faulty, script: list[Reply], expected: list[Status]
 ) -> None:
     server.script = list(script)
@@ -221,7 +221,9 @@ def test_sidero_environment_fails_precondition_unless_its_kernel_and_initrd_are_
     assert [(each.name, each.status) for each in evaluated(objects)] == [(name, FAILED) for name in failed]
 
 
-def test_installer_image_is_also_read_from_the_patches_of_a_sidero_server_class(server: Faulty) -> None:
+def test_images_precondition_fails_if_a_sidero_server_class_patch_names_a_missing_installer_image(
+    server: Faulty,
+) -> None:
     server.script = [reply(404)]
     objects = workers("MetalMachineTemplate", {"serverClassRef": {"name": "any"}}, {})
     objects += [stored("ServerClass", "any", spec=patches(server.url)), environment("default")]

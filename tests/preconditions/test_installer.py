@@ -86,7 +86,7 @@ def test_installer_image_urls_follow_talos_registry_mirror_auth_and_tls_settings
     "patch",
     ["token: [hunter2", "hunter2", "machine: {install: {image: [hunter2]}}", "[{op: copy, path: /machine/install}]"],
 )
-def test_an_unreadable_patch_is_an_error_that_does_not_quote_it(patch: str) -> None:
+def test_error_about_an_unreadable_talos_patch_does_not_reveal_the_patchs_content(patch: str) -> None:
     with pytest.raises(ValueError, match="cannot be determined") as raised:
         installer(patches_of({"strategicPatches": [patch]}))
     assert "hunter2" not in str(raised.value)

@@ -33,7 +33,7 @@ def steps_with(site: Site, secret: str) -> set[str]:
     return {each["name"] for each in steps if path in [m["mountPath"] for m in each["script"].get("volumeMounts", ())]}
 
 
-def test_workload_kubeconfig_secret_is_mounted_in_preflight_and_in_the_steps_that_run_health_checks(
+def test_kubeconfig_secret_for_disruption_budgets_is_mounted_in_preflight_and_the_rollout_steps(
     tmp_path: Path,
 ) -> None:
     site = loaded(tmp_path, disruptionBudgets={"secret": "reader"})

@@ -64,7 +64,7 @@ def compared(lab: Live, **given: str) -> tuple[set[str], set[str], bool]:
     return errors, set(re.findall(r"\[([a-z-]+)\]", text)) & PRECONDITIONS.keys(), bool(lab.grants[before:])
 
 
-def test_plan_and_run_each_report_both_problems_if_a_commit_has_a_downgrade_and_a_missing_template():
+def test_plan_and_the_run_both_report_a_downgrade_and_a_missing_template_in_the_same_commit():
     lab = Live()
     MISTAKES["downgrade"](lab)
     lab.misspell("w")
@@ -72,7 +72,7 @@ def test_plan_and_run_each_report_both_problems_if_a_commit_has_a_downgrade_and_
     assert compared(lab) == ({"downgrade", "missing-template"}, {"downgrade", "missing-template"}, False)
 
 
-def test_plan_and_the_run_report_the_same_reasons_and_an_infeasible_plan_gets_no_permit():
+def test_plan_and_the_run_agree_on_whether_and_why_a_rollout_cannot_start():
     reached = Counter()
     for seed in range(30):
         lab, given = commit(seed)

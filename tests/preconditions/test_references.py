@@ -219,7 +219,7 @@ def test_malformed_template_gives_unknown_result_without_revealing_its_content(l
 @pytest.mark.parametrize(
     ("waive", "expected"), [("missing-template", []), ("missing-template,missing-secret", ["cp-1"])]
 )
-def test_error_while_checking_references_blocks_permits_unless_template_and_secret_rules_are_both_waived(
+def test_error_while_looking_up_templates_and_secrets_blocks_permits_unless_both_checks_are_waived(
     lab, waive, expected
 ):
     lab.spec(BOOTSTRAP, "workers-2").update(MALFORMED["files"])

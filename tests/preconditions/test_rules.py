@@ -146,9 +146,7 @@ def test_reverting_a_control_plane_upgrade_counts_as_a_downgrade_once_all_new_ma
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
-def test_reverting_an_upgrade_is_refused_as_a_downgrade_unless_a_control_plane_machine_has_no_node_yet(
-    joined, expected
-):
+def test_reverting_an_upgrade_counts_as_a_downgrade_once_every_control_plane_machine_has_a_node(joined, expected):
     poll = versioned("36 36 36 > 35")
     *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     machines = (*others, last if joined else replace(last, node=""))
@@ -156,7 +154,7 @@ def test_reverting_an_upgrade_is_refused_as_a_downgrade_unless_a_control_plane_m
     assert reasons(replace(poll, snapshot=snapshot)) == expected
 
 
-def test_downgrade_by_two_minor_versions_is_refused_even_if_a_machine_has_not_joined_yet():
+def test_downgrade_by_two_minor_versions_is_refused_even_during_an_unfinished_control_plane_rollout():
     assert "downgrade" in reasons(versioned("36 > 34", "34", states={"cp": "old old old+hostless"}))
 
 
@@ -196,12 +194,12 @@ def test_kubelet_version_skew_message_names_the_worker_pool_and_both_kubernetes_
 
 
 @pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
-def test_too_old_kubelets_block_a_control_plane_upgrade_even_if_their_pool_is_paused_or_uses_max_surge(pool):
+def test_too_old_kubelets_block_a_control_plane_upgrade_even_in_a_paused_or_surging_pool(pool):
     poll = versioned("35 > 36", "35", "32", x_pool=pool)
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
 
-def test_kubelet_skew_also_blocks_a_run_scoped_to_the_control_plane():
+def test_kubelet_version_skew_of_the_workers_blocks_even_a_control_plane_only_run():
     poll = versioned("35 > 36", "32", scope="control-plane")
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
@@ -218,7 +216,7 @@ def test_control_plane_gets_no_permit_if_the_workers_would_end_up_on_a_newer_kub
     assert (permitted(poll), dead_end(poll).rule) == ([], "version-skew")
 
 
-def test_preflight_lists_all_failures_that_need_a_commit():
+def test_preflight_refusal_lists_every_violated_kubernetes_version_rule():
     text = preflight(versioned("35 > 37", "33", "35 > 38"), LeaseState(), None, None).text
     assert [rule for rule in ("minor-skip", "kubelet-skew", "version-skew") if f"[{rule}]" not in text] == []
 
@@ -232,7 +230,7 @@ def test_watch_mode_preflight_refuses_a_skipped_minor_version_or_downgrade_and_p
     assert (result.exit, bool(result.commands)) == (exit_code, bool(exit_code))
 
 
-def test_minor_version_skip_of_an_exempt_control_plane_does_not_refuse_the_run():
+def test_control_plane_that_is_exempt_from_the_gate_may_skip_a_minor_version():
     assert reasons(versioned("35 > 37", "35", cp_pool={"exempt": True})) == []
 
 
@@ -280,7 +278,7 @@ def test_failed_precondition_of_a_worker_pool_also_blocks_the_control_plane(rule
 
 
 @pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
-def test_replacing_a_broken_control_plane_machine_waits_only_for_control_plane_preconditions(pool, expected):
+def test_failed_worker_precondition_does_not_block_replacing_a_broken_control_plane_machine(pool, expected):
     assert permitted(probed(failed(pool), cp="old+broken old old", w=OLD)) == expected
 
 
@@ -307,7 +305,7 @@ def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_prog
     assert (permitted(poll), dead_end(poll)) == ([], None)
 
 
-def test_run_reports_a_missing_template_as_its_reason_to_wait_rather_than_the_missing_machine_set():
+def test_missing_template_is_reported_as_the_reason_why_a_pool_without_a_new_machine_set_is_blocked():
     poll = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
     (turn,) = plan(poll)
     assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
@@ -437,7 +435,7 @@ def test_precondition_results_from_an_earlier_poll_are_too_old_to_grant_a_permit
     assert are_current(with_results(poll, Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()}))) is current
 
 
-def test_permit_needs_no_precondition_results_when_no_precondition_is_enabled():
+def test_permit_is_granted_without_waiting_for_preconditions_if_none_are_enabled():
     poll = make_poll(w=OLD)
     assert (permitted(poll), are_current(poll)) == (["w-old"], True)
 

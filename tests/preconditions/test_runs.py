@@ -95,7 +95,7 @@ def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plan
 
 
 @MISSPELT
-def test_misspelt_template_removes_no_machine_and_the_corrected_commit_rolls_out(pool, kind):
+def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool, kind):
     lab = misspelt(pool, kind)
     lab.commit("cp")
     corrected = {"infrastructure" if kind == METAL else "config": "corrected"}
@@ -260,7 +260,7 @@ def test_run_waits_for_missing_template_beyond_its_timeouts_and_raises_an_alert(
     assert any("[missing-template]" in each.text for each in lab.urgent)
 
 
-def test_run_waiting_for_a_template_releases_its_place_in_the_fleet_queue_and_finishes_later():
+def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a_missing_template():
     lab, yielded = misspelt(), []
     lab.once(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))
     lab.at(1.5 * HOUR, lambda: lab.create_template("typo"))
@@ -308,7 +308,7 @@ def test_watch_mode_does_not_check_that_referenced_templates_exist():
     assert (lab.run(enforce="false").exit, lab.reads) == (0, {})
 
 
-def test_watch_mode_reports_no_version_skew_if_workers_get_a_version_seconds_before_the_control_plane():
+def test_no_version_skew_is_reported_if_the_control_plane_gets_the_new_version_seconds_after_the_workers():
     lab = Probing("w", enforce=False)
     lab.at(8, lambda: lab.change("w", version="v1.36.0"))
     lab.at(14, lambda: lab.change("cp", version="v1.36.0"))

@@ -37,7 +37,7 @@ def held(minutes: float | None, *waits: Wait) -> Poll:
         ([SOAK], False, None, None),
     ],
 )
-def test_timer_for_paging_an_operator_starts_for_an_approval_or_failing_check_but_not_for_a_soak(
+def test_waiting_for_an_approval_or_a_failing_check_starts_the_countdown_to_paging_an_operator(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
@@ -61,7 +61,7 @@ def stabilizing(seconds: float) -> Wait:
         ([SOAK], False, None, None),
     ],
 )
-def test_estimated_time_at_which_health_checks_become_stable_is_not_revised_at_later_polls(
+def test_run_keeps_its_first_estimate_of_when_health_checks_will_have_passed_for_long_enough(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
@@ -78,20 +78,20 @@ def test_estimated_time_at_which_health_checks_become_stable_is_not_revised_at_l
         (Wait("window", "", until=after(6)), NOON, None),
     ],
 )
-def test_timer_for_alerting_an_operator_starts_when_a_health_checks_stable_period_restarts(
+def test_run_counts_as_possibly_needing_an_operator_once_a_health_checks_stable_for_timer_is_reset(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
     assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
 
 
-def test_soak_timer_counts_as_having_been_reset_only_if_the_machine_replacement_is_overdue() -> None:
+def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_taking_too_long() -> None:
     assert (restarted(soaking(), [SOAK]), restarted(make_poll(), [SOAK])) == ([SOAK], [])
 
 
 @pytest.mark.parametrize(
     ("rule", "approved", "since"), [("approval", "a b", None), ("approval", "a", EARLIER), ("check", "a b", EARLIER)]
 )
-def test_approval_resets_the_timer_that_alerts_operators_to_a_long_blocked_rollout(
+def test_approval_resets_the_wait_time_after_which_operators_are_alerted(
     rule: str, approved: str, since: datetime | None
 ) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))

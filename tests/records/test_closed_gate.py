@@ -74,7 +74,7 @@ def test_surplus_worker_does_not_count_against_the_budget_while_it_starts_or_has
     [([*ROLLING, old("cp-1")], True), ([], True), (ROLLING, False), ([failed("w-1", 60), W_2, W_3], False)],
     ids=["later", "idle", "next", "unavailable"],
 )
-def test_run_skips_a_pool_with_nonzero_max_surge_until_it_is_the_only_pool_left_to_roll_out(
+def test_run_postpones_a_pool_with_nonzero_max_surge_while_other_pools_can_roll_out(
     machines: list[Machine], parked: bool
 ) -> None:
     surging = pool(WORKERS, wrong_strategy="maxSurge is 1")
@@ -82,7 +82,7 @@ def test_run_skips_a_pool_with_nonzero_max_surge_until_it_is_the_only_pool_left_
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
-def test_run_remembers_the_most_machines_it_has_seen_in_a_control_plane_of_an_unsupported_kind(
+def test_run_remembers_the_largest_size_that_it_has_seen_of_an_unsupported_control_plane(
     unsupported: str, before: int, size: int
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)
@@ -91,7 +91,7 @@ def test_run_remembers_the_most_machines_it_has_seen_in_a_control_plane_of_an_un
     assert advance(memory, seen, poll.parameters).memory.control_plane_size == size
 
 
-def test_pools_exempt_from_the_gate_are_left_out_of_the_polled_snapshot() -> None:
+def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:
     assert advanced(make_poll(exempt=WORKERS_KEY)).snapshot.pools == (CP_POOL,)
 
 

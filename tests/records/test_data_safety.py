@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_machine_that_is_broken_or_holds_no_data_need_not_wait_for_other_pools_a_window_or_approval(
+def test_machine_that_is_broken_or_holds_no_data_may_be_removed_without_waiting_for_its_turn(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -84,7 +84,7 @@ def test_machine_that_is_broken_or_holds_no_data_need_not_wait_for_other_pools_a
         ("", Loss.BROKEN, 1, False),
     ],
 )
-def test_unfinished_worker_replacement_blocks_the_control_plane_if_one_of_the_two_pools_has_a_soak_time(
+def test_control_plane_waits_for_an_unfinished_worker_replacement_if_either_pool_has_a_soak_time(
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
     poll = make_poll(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
@@ -98,7 +98,7 @@ def test_machines_with_a_node_or_a_host_may_hold_data() -> None:
 
 
 @pytest.mark.parametrize(("going", "budget", "until"), [("w-2", 1, [after(500)]), ("w-1", 2, [])])
-def test_soak_time_delays_the_next_removal_only_if_no_unavailability_budget_is_left(
+def test_soak_time_does_not_delay_the_next_removal_if_the_budget_allows_another_machine_to_be_down(
     going: str, budget: int, until: list[Any]
 ) -> None:
     poll = soaking(max_concurrent_unavailable=budget)
@@ -106,7 +106,7 @@ def test_soak_time_delays_the_next_removal_only_if_no_unavailability_budget_is_l
 
 
 @pytest.mark.parametrize(("node", "until"), [(Ready.TRUE, [after(500)]), (Ready.FALSE, [])])
-def test_soak_of_an_unavailable_new_machine_counts_from_when_its_node_became_ready(
+def test_soak_time_starts_when_the_node_became_ready_if_the_new_machine_itself_is_still_unavailable(
     node: Ready, until: list[Any]
 ) -> None:
     successor = failed("w-1", 100, node_ready=node)
@@ -114,7 +114,7 @@ def test_soak_of_an_unavailable_new_machine_counts_from_when_its_node_became_rea
     assert [each.until for each in soak(poll, WORKER_POOL, removal(successor, loss=Loss.DEGRADED))] == until
 
 
-def test_failing_checks_are_listed_before_checks_that_have_not_yet_passed_for_long_enough() -> None:
+def test_reasons_to_wait_list_failing_checks_before_checks_that_passed_only_recently() -> None:
     poll = make_poll(checks={check("slow"): passing(10), CEPH: FAILING, check("fine"): passing(60)})
     first, second = health_checks(poll, WORKER_POOL, removal(W_2))
     assert first == Wait("check", "check ceph does not pass", "0", key="ceph MachineDeployment homelab-workers w-2")
@@ -126,7 +126,7 @@ def test_failing_checks_are_listed_before_checks_that_have_not_yet_passed_for_lo
     [({}, 0), ({"records": [vacant("cp-1")]}, 1), ({"permits": [permit("cp-2")]}, 0)],
     ids=["no record", "departed", "unused permit"],
 )
-def test_health_checks_of_another_pool_apply_while_that_pool_has_an_unfinished_replacement(
+def test_control_plane_health_check_also_blocks_workers_during_a_control_plane_replacement(
     facts: dict[str, Any], count: int
 ) -> None:
     poll = make_poll(CP_2, CP_3, checks={check(pool=CP_KEY): FAILING}, **facts)
@@ -146,7 +146,7 @@ def test_health_checks_of_another_pool_apply_while_that_pool_has_an_unfinished_r
         ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
     ],
 )
-def test_health_check_must_pass_for_its_full_period_again_after_a_machine_leaves_joins_or_recovers(
+def test_health_checks_stable_for_timer_restarts_when_a_machine_is_removed_or_becomes_ready(
     machines: list[Machine], stored: list[Replacement], left: int | None
 ) -> None:
     poll = make_poll(*machines, records=stored, checks={CEPH: passing(900)})
@@ -158,7 +158,7 @@ def test_health_check_must_pass_for_its_full_period_again_after_a_machine_leaves
     [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
     ids=["scale-up", "older than the run", "successor", "established"],
 )
-def test_health_check_must_pass_anew_after_a_machine_becomes_ready_unless_another_pool_was_scaled_up(
+def test_health_check_must_pass_again_after_a_replacement_is_ready_but_not_after_another_pool_scales_up(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
@@ -192,7 +192,7 @@ def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_
         (Loss.DEGRADED, {}, ["check ceph does not pass"]),
     ],
 )
-def test_broken_machine_is_replaced_despite_a_failing_check_only_if_no_other_machine_is_missing(
+def test_failing_check_blocks_replacing_a_broken_machine_while_another_machine_is_missing(
     loss: Loss, facts: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -200,7 +200,7 @@ def test_broken_machine_is_replaced_despite_a_failing_check_only_if_no_other_mac
     assert [each.reason for each in health_checks(poll, WORKER_POOL, removal(broken, loss=loss))] == reasons
 
 
-def test_run_suggests_opening_the_gate_or_reverting_if_a_missing_worker_and_a_failing_check_deadlock() -> None:
+def test_run_suggests_a_way_out_if_a_failing_check_and_a_missing_worker_deadlock_the_upgrade() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
     assert (cycle.rule, cycle.key, cycle.command, cycle.urgent) == ("cycle", "cp-2", OVERRIDE.format("cp-2"), True)
@@ -212,7 +212,7 @@ def test_run_suggests_opening_the_gate_or_reverting_if_a_missing_worker_and_a_fa
 @pytest.mark.parametrize(
     ("going", "workers", "reading"), [(W_2, [W_2], FAILING), (CP_2, [], FAILING), (CP_2, [W_2], None)]
 )
-def test_failing_check_is_reported_as_a_deadlock_only_if_a_missing_worker_waits_for_the_control_plane(
+def test_ordinary_failing_health_check_during_an_upgrade_is_not_reported_as_a_deadlock(
     going: Machine, workers: list[Machine], reading: Any
 ) -> None:
     poll = make_poll(*BEHIND, *workers, pools=UPGRADING, checks={CEPH: reading})
@@ -239,7 +239,7 @@ def test_failing_check_is_reported_as_a_deadlock_only_if_a_missing_worker_waits_
         ),
     ],
 )
-def test_missing_or_failed_workers_have_to_wait_for_the_control_plane_only_while_it_is_upgrading(
+def test_missing_or_failed_workers_cannot_be_replaced_while_the_control_plane_is_upgrading(
     workers: list[Machine], blocked: int, stranded: int
 ) -> None:
     upgrading, settled = make_poll(*BEHIND, *workers, pools=UPGRADING), make_poll(*workers)
@@ -261,7 +261,7 @@ def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
-def test_new_machine_may_be_removed_despite_pending_after_machine_hooks_if_its_node_is_not_ready(
+def test_pending_after_machine_hooks_do_not_block_removing_a_new_machine_whose_node_is_not_ready(
     node: Ready, count: int
 ) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]

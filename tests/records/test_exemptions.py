@@ -22,7 +22,7 @@ def applied(seen: Snapshot, **settings: object) -> Snapshot:
     return result
 
 
-def test_exempt_control_plane_is_still_monitored_and_gives_no_error_if_the_admission_policy_omits_it() -> None:
+def test_admission_policy_does_not_have_to_cover_an_exempt_control_plane() -> None:
     seen = snapshot(pools=(pool(CP, ungated="too old"), WORKER_POOL))
     assert applied(seen, exempt=CP_KEY) == snapshot(pools=(pool(CP, exempt=True), WORKER_POOL))
 
@@ -39,9 +39,7 @@ def test_exempt_machine_deployment_and_its_machines_are_dropped_from_the_snapsho
     ("one", "enforce"),
     [(pool(WORKERS, strategy=SURGING), False), (pool(CP, strategy=SURGING), True), (WORKER_POOL, True)],
 )
-def test_max_surge_is_flagged_as_an_unsupported_strategy_only_for_worker_pools_in_enforce_mode(
-    one: Pool, enforce: bool
-) -> None:
+def test_max_surge_is_not_flagged_as_unsupported_in_watch_mode_or_for_a_control_plane(one: Pool, enforce: bool) -> None:
     assert applied(snapshot(pools=(one,)), enforce=enforce).pools == (one,)
 
 
@@ -63,5 +61,5 @@ def test_an_on_delete_pool_counts_as_up_to_date(left: int, unfinished: tuple[str
     assert result == snapshot(machine("w-1"), W_2, OTHER_MACHINE, pools=(done, OTHER), notes=notes)
 
 
-def test_successful_run_reports_how_many_outdated_machines_an_on_delete_pool_still_has() -> None:
+def test_successful_run_reports_the_outdated_machines_left_in_a_pool_with_the_ondelete_strategy() -> None:
     assert left_to_delete(snapshot(pools=(WORKER_POOL, OTHER))) == [KEEPS.format("other", 2)]

@@ -52,7 +52,7 @@ STATES = {
         (starting("w-1", ago(600), node_ready_since=ago(600)), {}, "down degraded"),
     ],
 )
-def test_machine_is_classified_as_stable_down_broken_or_degraded(
+def test_machine_health_is_classified_from_its_conditions_and_how_long_they_have_lasted(
     one: Machine, cluster: dict[str, Any], states: str
 ) -> None:
     assert [name for name, applies in STATES.items() if applies(one, make_poll(cluster=cluster))] == states.split()
@@ -67,7 +67,7 @@ def test_machine_is_classified_as_stable_down_broken_or_degraded(
         (machine("w-1", has_host=False), False),
     ],
 )
-def test_only_a_worker_without_a_node_and_without_a_host_is_known_never_to_have_had_a_node(
+def test_only_a_worker_that_lacks_both_a_node_and_a_host_counts_as_never_having_joined_the_cluster(
     one: Machine, expected: bool
 ) -> None:
     assert health.never_had_a_node(one) is expected
@@ -84,14 +84,14 @@ def test_only_a_worker_without_a_node_and_without_a_host_is_known_never_to_have_
         (ready("w-1", 200, update_changed_at=ago(300)), 120, ago(80)),
     ],
 )
-def test_machine_becomes_available_only_after_min_ready_seconds_and_the_delay_after_an_in_place_update(
+def test_ready_machine_becomes_available_once_min_ready_seconds_and_any_post_update_delay_have_passed(
     one: Machine, min_ready: int | None, since: datetime
 ) -> None:
     workers = None if min_ready is None else pool(WORKERS, min_ready=timedelta(seconds=min_ready))
     assert health.available_since(one, workers) == since
 
 
-def test_machines_spec_change_time_is_its_creation_or_its_last_finished_in_place_update() -> None:
+def test_machine_counts_as_last_changed_when_it_was_created_or_finished_an_in_place_update() -> None:
     assert health.changed_at(machine("w-1", updating="running", update_changed_at=ago(5))) == LONG_AGO
     assert health.changed_at(machine("w-1", update_changed_at=ago(5))) == ago(5)
 
@@ -109,7 +109,7 @@ def test_machines_spec_change_time_is_its_creation_or_its_last_finished_in_place
         ([ready("w-1", 20, update_changed_at=ago(40))], 70),
     ],
 )
-def test_time_until_next_health_state_change_is_the_earliest_over_all_machines(
+def test_run_computes_the_time_until_the_next_machine_will_count_as_stable_down_or_broken(
     machines: list[Machine], seconds: float | None
 ) -> None:
     assert health.next_change(make_poll(*machines)) == (

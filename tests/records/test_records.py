@@ -126,7 +126,7 @@ def test_replacement_is_overdue_after_the_progress_timeout_plus_configured_delay
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
-def test_replacement_is_not_overdue_unless_its_pool_exists_and_its_new_machine_has_been_ready(
+def test_replacement_can_be_overdue_only_if_its_pool_exists_and_its_new_machine_has_been_ready(
     changes: dict[str, Any],
 ) -> None:
     assert not has_overrun(make_poll(), replace(succeeded("w-0", "w-1"), **changes))
@@ -152,7 +152,7 @@ def test_soak_time_or_health_check_configured_for_one_pool_applies_only_to_that_
         ([ready("w-1", 60), W_2, W_3], succeeded("w-0", "w-1"), {"soak": {"": "10m"}}, "w-1", True, True),
     ],
 )
-def test_unfinished_replacement_blocks_removing_other_machines_but_not_the_machine_that_it_replaces(
+def test_unfinished_replacement_of_one_machine_blocks_the_removal_of_other_machines(
     machines: list[Machine], stored: Replacement, facts: dict[str, Any], going: str, holds: bool, holds_broken: bool
 ) -> None:
     poll = make_poll(*machines, records=[stored], **facts)
@@ -164,7 +164,7 @@ def test_unfinished_replacement_blocks_removing_other_machines_but_not_the_machi
 @pytest.mark.parametrize(
     ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
 )
-def test_outdated_new_worker_that_was_never_ready_waits_for_the_control_plane_upgrade(
+def test_worker_replacement_waits_for_the_control_plane_if_its_machine_is_outdated_and_was_never_ready(
     outdated: str, was_ready: bool, awaits: bool
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]

@@ -43,9 +43,7 @@ UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
         (machine("w-1", update_changed_at=NOON), "w-1@20260101T120000"),
     ],
 )
-def test_stored_machine_name_gets_a_suffix_such_as_departing_if_the_machine_is_deleting_or_updating(
-    one: Machine, entry: str
-) -> None:
+def test_stored_list_of_a_pools_machines_marks_those_that_are_deleting_or_updating(one: Machine, entry: str) -> None:
     assert (entry_of(one), name_in(entry)) == (entry, one.name)
 
 
@@ -66,12 +64,12 @@ def test_comparing_the_machine_lists_of_two_polls_finds_only_newly_removed_or_up
     assert departures(frozenset(before.split()), frozenset(now.split())) == names
 
 
-def test_machine_without_a_host_is_not_recorded_as_a_member_of_its_pool() -> None:
+def test_stored_list_of_a_pools_machines_omits_a_machine_that_has_no_host() -> None:
     group = Group(WORKERS_KEY, machines=(hostless("w-0"), deleting("w-1"), W_2))
     assert (group.roster, group.staying) == ({"w-1@departing", "w-2"}, [hostless("w-0"), W_2])
 
 
-def test_deleted_pool_is_still_tracked_if_the_rollout_permit_lists_it_and_it_is_not_exempt() -> None:
+def test_deleted_pool_is_still_tracked_while_the_rollout_permit_has_records_of_its_machines() -> None:
     workers = replace(WORKER_POOL, deleting=True)
     stored = {"roster": {"workers/b": "x", "workers/exempt": "y"}, "records": [vacant(pool="workers/a")]}
     assert list(groups(make_poll(pools=(CP_POOL, workers), exempt="workers/exempt", **stored))) == [
@@ -83,7 +81,7 @@ def test_deleted_pool_is_still_tracked_if_the_rollout_permit_lists_it_and_it_is_
 
 
 @pytest.mark.parametrize(("reported", "replicas"), [(5, 5), (None, 4)])
-def test_size_of_an_unsupported_control_plane_comes_from_the_cluster_status_or_else_from_earlier_polls(
+def test_size_of_an_unsupported_control_plane_is_taken_from_the_cluster_status_if_it_is_reported(
     reported: int | None, replicas: int
 ) -> None:
     poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
@@ -100,7 +98,7 @@ def test_size_of_an_unsupported_control_plane_comes_from_the_cluster_status_or_e
         (ready("cp-1", 60, foreign="unsupported", updating="running"), False),
     ],
 )
-def test_new_machine_counts_as_available_after_5s_of_being_ready_or_at_once_in_an_unsupported_pool(
+def test_new_machine_counts_as_available_once_it_has_been_ready_for_five_seconds(
     successor: Machine, expected: bool
 ) -> None:
     assert is_back(successor, make_poll()) is expected
@@ -166,14 +164,14 @@ def created(name: str, seconds: float) -> Machine:
         pytest.param([created("w-1", 10), created("cp-1", 60)], {"permits": [permit("w-0")]}, [], id="restored"),
     ],
 )
-def test_unfinished_replacements_are_inferred_from_the_current_machines_if_no_machine_list_was_saved(
+def test_unfinished_replacements_are_inferred_from_the_live_machines_if_no_run_stored_any_records(
     machines: list[Machine], facts: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert inferred_in(make_poll(*machines, **facts)) == expected
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_new_control_plane_machine_is_assumed_to_be_part_of_a_rollout_if_an_older_worker_is_outdated(
+def test_new_control_plane_machine_is_assumed_to_be_a_replacement_while_a_worker_is_outdated(
     pools: Any,
 ) -> None:
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
@@ -181,7 +179,7 @@ def test_new_control_plane_machine_is_assumed_to_be_part_of_a_rollout_if_an_olde
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_new_worker_is_assumed_to_be_part_of_a_rollout_if_a_pool_later_in_the_order_is_outdated(
+def test_new_worker_is_assumed_to_be_a_replacement_if_a_pool_that_rolls_out_later_is_still_outdated(
     order: str, expected: list[Replacement]
 ) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))

@@ -69,7 +69,9 @@ def test_unknown_cause_in_a_stored_replacement_record_is_parsed_as_the_default_c
     ("missing", "message"),
     [("openedAt", r"RolloutPermit default/p: status\.replacements\.cp-1 has no openedAt"), ("pool", "pool is missing")],
 )
-def test_a_record_without_a_required_field_is_malformed(missing: str, message: str) -> None:
+def test_parsing_a_replacement_record_without_a_required_field_raises_malformed_error(
+    missing: str, message: str
+) -> None:
     with pytest.raises(Malformed, match=message):
         parse_records(with_entry(**{missing: None}))
 
@@ -89,5 +91,5 @@ def test_record_is_described_as_a_replacement_an_in_place_update_or_a_removal(re
     assert str(record) == text
 
 
-def test_pool_of_a_replacement_record_determines_whether_its_scope_is_control_plane_or_workers() -> None:
+def test_replacement_record_tells_whether_it_is_for_a_control_plane_machine_or_a_worker() -> None:
     assert (opened("cp-1").scope, opened("w-1").scope) == (CP, WORKERS)

@@ -123,7 +123,9 @@ def test_unused_permit_gets_one_replacement_record_which_is_dropped_if_the_permi
 
 
 @pytest.mark.parametrize(("has_host", "names"), [(True, ["w-1"]), (False, [])])
-def test_permit_for_a_worker_without_a_host_creates_no_replacement_record(has_host: bool, names: list[str]) -> None:
+def test_removing_a_worker_that_has_no_bare_metal_host_is_not_tracked_as_a_replacement(
+    has_host: bool, names: list[str]
+) -> None:
     workers = pool(WORKERS, sets=(MachineSet("old", "old", 1, 1, outdated=True),))
     first = starting("w-1", machine_set="old", has_host=has_host)
     poll = make_poll(first, W_2, W_3, pools=(CP_POOL, workers), permits=[Permit(MACHINE_SET, "old", "old", 1, 0)])
@@ -135,7 +137,7 @@ def test_scale_up_creates_no_replacement_record() -> None:
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
-def test_replacement_is_inferred_from_a_missing_machine_only_if_none_is_already_recorded(
+def test_missing_machine_gets_a_new_replacement_record_unless_it_already_has_one(
     stored: list[Replacement], name: str
 ) -> None:
     record = only(make_poll(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
@@ -186,7 +188,7 @@ def test_creation_time_and_host_assignment_decide_which_new_machine_replaces_a_r
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
-def test_new_machine_is_not_taken_as_the_replacement_of_a_deleting_one_if_another_replica_is_missing(
+def test_new_machine_is_assumed_to_fill_a_missing_replica_rather_than_to_replace_a_deleting_machine(
     leaving: list[Machine], successor: str
 ) -> None:
     poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
@@ -196,7 +198,7 @@ def test_new_machine_is_not_taken_as_the_replacement_of_a_deleting_one_if_anothe
 @pytest.mark.parametrize(
     ("replicas", "scale_downs"), [(5, []), (4, ["w-9"]), (3, ["w-6", "w-9"]), (2, ["w-6", "w-7", "w-9"])]
 )
-def test_when_a_pool_shrinks_mid_rollout_the_earliest_removed_machines_count_as_scaled_down(
+def test_after_a_mid_rollout_scale_down_the_earliest_removed_machines_expect_no_replacement(
     replicas: int, scale_downs: list[str]
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
@@ -234,7 +236,7 @@ def test_after_a_scale_down_the_soak_time_starts_only_when_the_removed_machine_i
         (ready("w-1", 100), {"gone_at": None, "departed": "w-2"}, {}, None),
     ],
 )
-def test_soak_starts_once_the_new_machine_is_available_and_the_old_one_is_gone(
+def test_soak_time_starts_once_the_new_machine_is_available_and_the_old_one_is_gone(
     successor: Machine, stored: dict[str, Any], facts: dict[str, Any], since: Any
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1", **stored)], **facts)
@@ -270,7 +272,7 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
-def test_new_machine_counts_as_never_ready_only_if_there_is_proof_that_it_was_not_ready_between_polls(
+def test_new_machine_is_assumed_to_have_been_ready_at_some_point_unless_its_status_proves_otherwise(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
@@ -279,19 +281,19 @@ def test_new_machine_counts_as_never_ready_only_if_there_is_proof_that_it_was_no
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_after_a_failed_poll_a_new_machine_is_assumed_to_have_possibly_been_ready_meanwhile() -> None:
+def test_run_no_longer_assumes_that_a_new_machine_was_never_ready_after_a_poll_has_failed() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_starting_machine_is_not_listed_as_never_ready_if_it_was_ready_once_or_replaces_no_machine(
+def test_starting_machine_is_not_tracked_as_never_ready_if_it_was_ready_before_or_is_not_a_replacement(
     stored: Replacement,
 ) -> None:
     assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
 
 
-def test_replacement_record_is_unchanged_while_the_new_machines_node_is_unreachable() -> None:
+def test_tracked_state_of_a_replacement_does_not_change_while_the_new_node_is_unreachable() -> None:
     stored = replace(NEW, node_changed_at=ago(60))
     assert only(make_poll(stale("w-1", node_ready_since=ago(5)), W_2, W_3, records=[stored])) == stored
 
@@ -300,7 +302,7 @@ def test_replacement_record_is_unchanged_while_the_new_machines_node_is_unreacha
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_time_at_which_a_new_machine_was_last_seen_not_ready_is_frozen_while_its_node_status_is_unknown(
+def test_run_does_not_record_a_new_machine_as_still_not_ready_while_its_node_status_is_unknown(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))

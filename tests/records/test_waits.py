@@ -39,7 +39,7 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_which_delays_apply_before_removing_a_machine_depends_on_how_healthy_it_is(
+def test_broken_machine_may_skip_some_of_the_waits_that_delay_the_removal_of_a_healthy_one(
     loss: Loss, stored: list[object], rules: str
 ) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
@@ -68,7 +68,7 @@ def test_reasons_to_wait_are_ordered_as_soak_time_then_failing_checks_then_check
     ]
 
 
-def test_read_only_cli_shows_the_waits_that_the_run_stored_instead_of_recomputing_them() -> None:
+def test_cli_uses_the_reasons_for_waiting_that_the_run_stored_instead_of_recomputing_them() -> None:
     before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
     poll = soaking(memory={"observes": True, "waits": stored})

@@ -96,7 +96,7 @@ def test_remediation_requires_poll_and_talos_responses_to_be_at_most_ten_seconds
 
 
 @pytest.mark.parametrize("jump", [jump for jump in JUMPS if jump > timedelta(0)], ids=str)
-def test_last_poll_counts_as_too_old_to_justify_remediation_after_the_api_server_clock_jumps_forward(
+def test_forward_jump_of_the_api_server_clock_makes_polled_data_too_old_for_remediation(
     jump: timedelta,
 ) -> None:
     """Check that a forward jump of the API server's clock expires the observed data, because the pod's own clock may

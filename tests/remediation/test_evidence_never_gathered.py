@@ -127,7 +127,7 @@ def test_machine_does_not_count_as_unreachable_while_it_has_no_address() -> None
     assert 30 <= minutes[0] <= 32
 
 
-def test_stuck_machine_is_not_deleted_if_it_loses_its_address_just_after_the_last_talos_query() -> None:
+def test_stuck_machine_is_not_remediated_if_it_loses_its_ip_address_right_after_being_queried() -> None:
     bench = Bench(parameters=dict(QUICK)).roll()
     hang_at_birth(bench, NEW["workers"], heals=True)
     unreachable(bench, NEW["workers"])

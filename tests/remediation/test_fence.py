@@ -130,9 +130,7 @@ def test_lease_taken_by_another_run_stops_remediation() -> None:
     ],
     ids=["running", "elsewhere", "stranger"],
 )
-def test_lease_is_never_taken_over_if_its_holder_is_still_running_or_cannot_be_checked(
-    holder: str, sentence: str
-) -> None:
+def test_run_never_takes_over_the_lease_from_a_holder_that_may_still_be_running(holder: str, sentence: str) -> None:
     bench = Bench().roll()
     bench.simulation.put_workflow("other", "uid-2")
     put_lease(bench.simulation, {}, holder)

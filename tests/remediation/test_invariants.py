@@ -92,7 +92,7 @@ def test_safety_check_just_before_a_reboot_names_the_invariant_that_the_reboot_w
     assert broken(facts, acts=(act(facts, Action.REBOOT),)) == {invariant}
 
 
-def test_violation_message_names_action_and_machine() -> None:
+def test_error_for_a_violated_safety_invariant_names_the_remediation_action_and_the_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT).with_machine(0, paused=True)
     assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate S-6")
 
@@ -102,7 +102,7 @@ def test_remediation_violates_a_safety_invariant_if_the_cluster_was_recreated_un
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
-def test_invariants_forbid_a_disabled_action_an_unjustified_one_and_one_against_the_pods_own_node() -> None:
+def test_safety_invariants_forbid_remediation_that_is_disabled_unjustified_or_aimed_at_the_pods_own_node() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
     assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
@@ -119,7 +119,7 @@ def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_m
 # remediation records
 
 
-def test_final_safety_check_forbids_a_reboot_unless_it_is_the_only_planned_action_in_the_lease() -> None:
+def test_final_safety_check_requires_the_reboot_to_be_the_only_action_recorded_as_intended_in_the_lease() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}
@@ -167,7 +167,9 @@ def seen(*listed: int, learner: int = 0, own: tuple[int, int] = (101, 102)) -> S
     ],
     ids=["the target votes", "the target has left"],
 )
-def test_etcd_quorum_invariant_holds_with_two_healthy_voters_out_of_three_or_out_of_two(facts: Stuck) -> None:
+def test_quorum_check_passes_with_two_healthy_voters_whether_or_not_the_stuck_machine_is_still_a_member(
+    facts: Stuck,
+) -> None:
     assert broken(facts) == set()
 
 

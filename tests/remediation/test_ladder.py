@@ -65,7 +65,7 @@ def test_exhausted_remediation_budget_also_blocks_later_runs() -> None:
     assert (bench.reboots, bench.deletes) == (1, 0)
 
 
-def test_used_up_remediation_budget_is_available_again_after_a_day_and_a_change_to_the_pools_spec() -> None:
+def test_exhausted_remediation_budget_is_renewed_for_a_new_commit_a_day_later() -> None:
     bench = Bench(parameters={"maxRemediations": "1"}).roll()
     hang_at_birth(bench, NEW["workers"], heals=True)
     assert bench.run().exit is Exit.DONE

@@ -172,7 +172,7 @@ def test_old_remediation_record_is_pruned_once_machine_is_gone() -> None:
     ],
     ids=["one-look", "two-looks", "three-in-20-s", "two-in-80-s", "seen-in-between", "first-look", "there"],
 )
-def test_remediation_record_is_kept_if_its_machine_is_missing_for_only_a_few_polls_or_seconds(
+def test_record_of_a_reboot_or_delete_is_kept_if_the_machine_disappears_only_briefly(
     seen: dict[float, bool],
 ) -> None:
     """Check that a remediation record is kept if its machine is missing for fewer than 3 polls or under 30 s, as when
@@ -192,7 +192,7 @@ def test_remediation_record_is_kept_if_its_machine_is_missing_for_only_a_few_pol
     ],
     ids=["younger-than-a-day", "of-the-live-generation", "unknown", "intended", "sent"],
 )
-def test_recent_or_unconfirmed_remediation_record_is_kept_even_if_its_machine_is_gone(
+def test_record_of_a_recent_or_unconfirmed_reboot_or_delete_is_kept_after_its_machine_is_gone(
     act: RemediationRecord,
 ) -> None:
     assert kept(act, AWAY)
@@ -225,6 +225,6 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
     assert uid not in world.reboots or not world.reboots[uid]
 
 
-def test_status_message_gets_no_remediation_summary_or_warning_if_the_cluster_has_no_lease() -> None:
+def test_run_without_a_lease_adds_no_remediation_summary_or_warning_to_its_status_message() -> None:
     session, poll = NoLease(Scope.WORKERS), Poll(snapshot(), RunState(started_at=NOON), parameters())
     assert session.summary_of_acts() == session.finish(poll, Result(Exit.DONE, "done")) == ""

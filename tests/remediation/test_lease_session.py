@@ -144,7 +144,7 @@ def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout(
     [(UID, None, True), (UID, 3, False), (UID, 0, False), ("uid-2", 3, True)],
     ids=["it did not say", "it was refused", "it was done", "another run's"],
 )
-def test_argo_retry_of_a_run_that_had_already_ended_starts_with_fresh_run_state(
+def test_run_state_is_reset_when_a_run_that_had_already_ended_is_restarted_with_argo_retry(
     run: str, exit: int | None, goes_on: bool
 ) -> None:
     """Check that the run state is reset after `argo retry` of a step that had already ended."""
@@ -159,7 +159,7 @@ def test_run_state_of_another_run_is_not_resumed() -> None:
     assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now())
 
 
-def test_run_state_is_discarded_when_lease_has_no_renew_time() -> None:
+def test_new_pod_discards_the_run_state_saved_in_the_lease_if_the_lease_has_no_renew_time() -> None:
     pod, _ = first_pod()
     faults.edit_lease(pod.world, LEASE_NAME, renewTime=None)
     assert Pod(pod.bench).begin() == RunState(started_at=pod.world.now(), forgetful=True)
@@ -227,7 +227,7 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
     assert OTHER in pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"]
 
 
-def test_state_too_large_for_the_lease_is_logged_by_both_the_writing_pod_and_the_next() -> None:
+def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_for_the_lease() -> None:
     pod = Pod()
     memory = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
     assert pod.session.store(pod.session.ledger(pod.knowing(memory)))
@@ -300,7 +300,7 @@ def test_run_result_is_written_to_the_lease_by_the_last_step_or_by_the_first_ste
     assert finished(Pod(step=step), exit, *pools) == ("", *stored)
 
 
-def test_step_that_could_not_acquire_the_lease_retries_before_exiting_so_that_its_result_is_saved() -> None:
+def test_step_tries_again_to_acquire_the_lease_before_it_exits_so_that_it_can_save_its_result() -> None:
     pod = Pod(error=failing(Unreachable("reset"), 10, 0))
     memory = pod.begin()
     pod.world.advance(11)
@@ -369,14 +369,14 @@ def test_lease_release_is_not_retried_on_permanent_error() -> None:
     assert pod.world.engine.seconds == began
 
 
-def test_report_step_adds_no_error_message_if_it_lacks_permission_to_release_the_lease() -> None:
+def test_report_step_silently_ignores_a_missing_permission_to_release_the_lease() -> None:
     pod, _ = first_pod()
     pod.error = failing(Forbidden("may not get leases"), 10, pod.world.engine.seconds)
     assert ended(pod) == "", "the Cluster does not exist, say: what the run itself said is enough"
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_report_step_stores_the_runs_exit_code_in_the_lease_unless_it_is_an_internal_error(
+def test_report_step_stores_the_runs_exit_code_in_the_lease_except_after_an_internal_error(
     exit: Exit, kept: int | None
 ) -> None:
     pod, _ = first_pod()
@@ -389,7 +389,7 @@ def test_report_step_stores_the_runs_exit_code_in_the_lease_unless_it_is_an_inte
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_run_that_failed_because_replicas_changed_blocks_the_next_run_only_if_it_exceeded_the_budget(
+def test_failure_due_to_a_replica_change_blocks_the_next_run_only_if_too_many_machines_were_down(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
     """Check that a run that failed because `replicas` changed records no pool generations, so the next run needs no
@@ -415,7 +415,7 @@ def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> N
     assert pod.world.find("Lease", LEASE_NAME) is None
 
 
-def test_new_run_does_not_erase_an_earlier_runs_failure_in_other_pools_from_the_lease() -> None:
+def test_lease_keeps_an_earlier_runs_failure_if_the_new_run_covers_different_pools() -> None:
     pod, memory = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
     pod.session.fence.write(LeaseState(outcome=bad))

@@ -257,7 +257,7 @@ def test_every_action_that_the_remediation_rules_allow_also_passes_the_final_saf
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
-def test_reboot_or_delete_that_the_remediation_rules_allow_never_violates_a_safety_invariant(
+def test_final_safety_invariants_accept_every_reboot_or_delete_that_the_remediation_rules_allow(
     scope: Scope, allowed: int, action: Action
 ) -> None:
     """Check that the safety invariants agree with the rules on the poll just before the call, which is not yet part of
@@ -273,7 +273,7 @@ def test_reboot_or_delete_that_the_remediation_rules_allow_never_violates_a_safe
 
 
 @pytest.mark.thorough
-def test_generated_scenarios_include_both_allowed_and_forbidden_actions() -> None:
+def test_generated_scenarios_cover_both_allowed_and_forbidden_remediation() -> None:
     harmless = {name for kind in WELL for name in {**LESS, **OTHER} if leads_to(changed(WELL[kind], [name]))}
     assert all(leads_to(world) == RANK[action] for (_, action), world in WELL.items())
     assert harmless >= {"0: no host names", "infrastructure of a neighbour"}

@@ -54,7 +54,7 @@ def test_stuck_machine_is_remediated_when_the_other_machines_are_healthy(scope: 
 @IN_SCOPE
 @pytest.mark.parametrize("number", [1, 2])
 @pytest.mark.parametrize("changes", UNSEEN.values(), ids=UNSEEN)
-def test_remediation_is_blocked_if_another_machine_cannot_be_confirmed_healthy(
+def test_remediating_a_stuck_machine_is_blocked_unless_the_other_machines_are_known_to_be_healthy(
     changes: dict[str, object], number: int, scope: Scope, action: Action
 ) -> None:
     """Check that both the remediation rules and the final safety check block the action when a peer is not confirmed
@@ -71,7 +71,7 @@ def test_remediation_is_blocked_if_another_machine_cannot_be_confirmed_healthy(
 @pytest.mark.parametrize(
     "changes", [UNSEEN["unread"], UNSEEN["updating-in-place"], {"deleting_since": NOON}, {"paused": True}], ids=str
 )
-def test_machine_that_is_updating_deleting_paused_or_of_unreadable_status_is_not_remediated(
+def test_stuck_machine_is_not_remediated_while_it_is_updating_deleting_paused_or_unreadable(
     changes: dict[str, object], scope: Scope, action: Action
 ) -> None:
     _, now = at_the_look(scope, action, 0, **changes)
@@ -143,7 +143,9 @@ def test_remediation_is_blocked_while_another_machine_is_still_within_min_ready_
 @EACH
 @IN_SCOPE
 @pytest.mark.parametrize("stage", ["upgrading", "rebooting", "shutting down", "resetting"])
-def test_peer_in_talos_shutdown_or_upgrade_stage_blocks_remediation(stage: str, scope: Scope, action: Action) -> None:
+def test_machine_is_not_remediated_while_talos_is_upgrading_or_shutting_down_another_machine(
+    stage: str, scope: Scope, action: Action
+) -> None:
     """Check that a peer that Talos is upgrading or shutting down blocks remediation, although its Node and etcd member
     stay healthy while it drains.
     """

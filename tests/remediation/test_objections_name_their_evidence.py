@@ -130,7 +130,7 @@ def test_message_that_forbids_remediation_names_the_rule_the_object_and_what_was
 
 
 @pytest.mark.parametrize("count", [2, 4])
-def test_reason_for_withholding_remediation_gives_the_machine_count_if_it_differs_from_the_replicas(count: int) -> None:
+def test_message_names_both_counts_if_remediation_is_blocked_because_machines_and_replicas_differ(count: int) -> None:
     """Check that the reason for withholding remediation gives the machine count when there is one machine too few or
     too many.
     """
@@ -140,7 +140,7 @@ def test_reason_for_withholding_remediation_gives_the_machine_count_if_it_differ
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_remediation_is_blocked_under_a_specific_rule_id_for_each_kind_of_unreliable_machine_data() -> None:
+def test_remediation_blocked_by_unreliable_data_reports_the_rule_that_blocked_it() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
@@ -151,7 +151,7 @@ def test_remediation_is_blocked_under_a_specific_rule_id_for_each_kind_of_unreli
     assert facts.against(first, replace(memory, steady=Streak(after(-600), 2))) == {"R-sight"}
 
 
-def test_reboot_is_forbidden_until_30_minutes_after_a_boot_or_10_minutes_after_talos_refused_a_reboot() -> None:
+def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_a_reboot() -> None:
     """Check that a reboot is allowed exactly half an hour after a boot (`stuckAfter`), and ten minutes after Talos
     refused one.
     """
@@ -188,7 +188,9 @@ def test_available_condition_of_other_machines_matters_only_when_remediating_a_w
 
 
 @pytest.mark.parametrize("budget", ["scope", "cluster"])
-def test_control_plane_remediation_needs_workers_to_respond_only_if_the_budget_is_cluster_wide(budget: str) -> None:
+def test_safety_invariants_consider_workers_before_a_control_plane_reboot_only_if_budget_is_cluster_wide(
+    budget: str,
+) -> None:
     asked = parameters(maxRemediations="3", nodeName="management-1", budgetScope=budget)
     facts = replace(stuck(CP, Action.REBOOT), parameters=asked)
     assert ("S-1 " in facts.violated(rung(Action.REBOOT))) is (budget == "cluster")

@@ -12,7 +12,7 @@ from tests.remediation.stuck_worlds import rung, stuck
 
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize("scope", SCOPES)
-def test_machine_that_hosts_the_runs_own_pod_is_not_remediated_even_if_only_its_host_name_matches(
+def test_run_does_not_remediate_the_machine_that_hosts_its_own_pod_even_if_the_node_ref_is_missing(
     scope: Scope, action: Action
 ) -> None:
     world = stuck(scope, action).with_machine(0, node="")
@@ -24,7 +24,7 @@ def test_machine_that_hosts_the_runs_own_pod_is_not_remediated_even_if_only_its_
     assert "S-14" in world.violated(rung(action))
 
 
-def test_machine_hosting_the_steps_pod_is_recognized_by_its_hostname_address() -> None:
+def test_remediation_spares_the_machine_it_runs_on_even_if_only_the_hostname_identifies_it() -> None:
     silent = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.1: no answer")
     world = stuck(Scope.WORKERS, Action.DELETE, nodeName="node-w-1")
     world = world.with_machine(0, node="", hostnames=("node-w-1",)).with_answer(0, silent)

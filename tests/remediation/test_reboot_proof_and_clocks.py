@@ -43,7 +43,7 @@ def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Remediati
 
 @pytest.mark.parametrize("seconds", [20, 60, 299, 301, 3_600, 86_400])
 @pytest.mark.parametrize("step", STEPS)
-def test_machine_clock_change_does_not_confirm_reboot(step: int, seconds: int) -> None:
+def test_change_of_a_machines_clock_is_not_taken_as_proof_that_it_rebooted(step: int, seconds: int) -> None:
     assert proof(seconds, BEFORE, clock=step) is not State.PROVEN
 
 
@@ -57,7 +57,7 @@ def test_machine_whose_clock_was_set_forward_is_not_mistaken_for_having_rebooted
 
 
 @pytest.mark.parametrize("recorded", [int(BEFORE.timestamp()), int(BEFORE.timestamp()) + 1, 0])
-def test_changed_boot_time_does_not_confirm_a_reboot_if_it_is_earlier_than_the_request(recorded: int) -> None:
+def test_boot_time_from_before_the_reboot_request_does_not_confirm_the_reboot(recorded: int) -> None:
     assert proof(60, BEFORE, done=act(boot_time=recorded)) is not State.PROVEN
 
 
@@ -71,7 +71,7 @@ def test_boot_that_happened_before_the_reboot_request_does_not_confirm_the_reboo
 
 
 @pytest.mark.parametrize("booted", [-30, 30, 90, 200, 290])  # -30 s allows for the machine's clock skew
-def test_boot_after_request_confirms_reboot(booted: float) -> None:
+def test_reboot_counts_as_confirmed_if_the_machine_booted_after_the_reboot_was_requested(booted: float) -> None:
     assert proof(booted + 5, after(booted)) is State.PROVEN
 
 
@@ -89,7 +89,7 @@ def test_missing_talos_answer_does_not_confirm_reboot(why: NoAnswer | None) -> N
 
 
 @pytest.mark.parametrize("hostname", ["node-w-2", "somebody-else"])
-def test_reboot_is_not_confirmed_by_another_freshly_booted_host_at_the_machines_address(hostname: str) -> None:
+def test_machine_does_not_count_as_rebooted_if_a_different_host_answers_at_its_address(hostname: str) -> None:
     """Check that a reboot is not confirmed by the response of another host that has taken over the machine's addresses
     (F-F5).
     """

@@ -57,7 +57,7 @@ def test_remediation_never_deletes_an_outdated_worker(ledger: LeaseState) -> Non
     assert "it is outdated (version v1.35.0, wanted v1.35.1)" in found.text
 
 
-def test_reboot_is_skipped_in_favour_of_delete_only_after_the_machine_is_unreachable_for_30_minutes() -> None:
+def test_machine_that_has_been_unreachable_for_30_minutes_is_deleted_instead_of_rebooted() -> None:
     half_an_hour = timedelta(minutes=30)
     assert next_for(down("w-1"), LeaseState(), silent=half_an_hour - timedelta(seconds=1)) == Rung(Action.REBOOT, "")
     found = next_for(down("w-1"), LeaseState(), silent=half_an_hour)
@@ -132,7 +132,7 @@ def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs(
         assert isinstance(found, expected)
 
 
-def test_machine_without_a_node_is_matched_to_any_talos_hostname_that_no_other_machine_has() -> None:
+def test_talos_response_is_trusted_for_a_machine_without_a_node_unless_its_hostname_is_another_machines() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -146,7 +146,7 @@ def test_reboot_or_delete_that_had_no_visible_effect_is_not_repeated(action: Act
     assert "it is not repeated" in found.text
 
 
-def test_stuck_machine_that_responds_is_chosen_for_a_reboot_and_its_current_boot_time_is_recorded() -> None:
+def test_reboot_is_chosen_for_a_stuck_machine_that_answers_over_the_talos_api() -> None:
     target = down("w-1")
     answers = Round(NOON, {target.uid: Answer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {})
     memory = RunState(started_at=NOON - HOUR)
@@ -154,7 +154,7 @@ def test_stuck_machine_that_responds_is_chosen_for_a_reboot_and_its_current_boot
     assert found == Rung(Action.REBOOT, "", 42)
 
 
-def test_stuck_timer_starts_at_the_machines_most_recent_progress_failure_or_remediation() -> None:
+def test_machine_counts_as_stuck_since_it_last_made_progress_went_down_or_was_remediated() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
@@ -186,7 +186,7 @@ def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -
 
 
 @pytest.mark.parametrize(("budget", "rule"), [("9", "R-ladder"), ("1", "R-budget")])
-def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_once_the_rollout_stalls(
+def test_run_tolerates_an_unrepairable_machine_that_was_down_at_its_start_until_the_rollout_stalls(
     budget: str, rule: str
 ) -> None:
     target = down("w-1")

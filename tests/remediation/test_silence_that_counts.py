@@ -72,7 +72,7 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
-def test_timer_for_an_unreachable_machine_restarts_if_it_answers_a_query_or_a_poll_does_not_query_it(
+def test_timer_for_an_unreachable_machine_restarts_unless_it_is_found_unreachable_at_every_poll(
     between: Answer | Unanswered | None,
 ) -> None:
     memory = RunState(started_at=after(-7200))
@@ -93,9 +93,7 @@ def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
 
 
 @pytest.mark.parametrize(("answering", "counts"), [(2, False), (3, True)])
-def test_machine_counts_as_unreachable_only_while_most_other_machines_can_be_reached(
-    answering: int, counts: bool
-) -> None:
+def test_silent_machine_counts_as_unreachable_only_if_most_other_machines_answer(answering: int, counts: bool) -> None:
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
@@ -122,7 +120,7 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
 
 
 @pytest.mark.parametrize("others", [OTHERS, ()], ids=["all-are-silent", "nobody-else-was-asked"])
-def test_stuck_machine_is_not_counted_as_unreachable_while_no_other_machine_answers_either(
+def test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_stuck_machine(
     others: tuple[Machine, ...],
 ) -> None:
     """Check that an hour in which no machine answered does not count as the stuck machine being unreachable.
@@ -156,7 +154,7 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
 
 
 @pytest.mark.parametrize("stage", ["installing", "running"])
-def test_machine_counts_as_still_starting_in_talos_stage_installing_but_not_in_stage_running(stage: str) -> None:
+def test_machine_counts_as_still_starting_while_talos_reports_that_it_is_installing(stage: str) -> None:
     poll = Poll(snapshot(STUCK, *OTHERS), RunState(started_at=NOON), parameters())
     answers = rounds(NOON, replace(answer(STUCK.node), stage=stage))
     assert may_come_up(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers)) is (stage == "installing")

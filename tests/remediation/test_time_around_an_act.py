@@ -21,14 +21,14 @@ pytestmark = pytest.mark.thorough
 STUCK = f"{WORKERS}-4"
 
 
-def test_stuck_machine_is_rebooted_without_postponement_even_if_connecting_to_talos_takes_15_seconds() -> None:
+def test_stuck_machine_is_rebooted_at_the_first_attempt_even_if_connecting_to_talos_takes_15_seconds() -> None:
     bench = bench_of("workers", heals=True)
     assert run(bench, lambda world: world.advance(15)).exit is Exit.DONE
     assert "remediation deferred" not in bench.text
     assert bench.reboots == 1
 
 
-def test_reboot_restarts_the_progress_timeout_and_the_restart_is_stored_in_the_lease() -> None:
+def test_rebooting_a_stuck_machine_counts_as_progress_and_resets_the_step_timeout() -> None:
     bench = bench_of("workers", heals=False)
     bench.parameters["workersTimeout"] = "4m"
     world = bench.simulation
@@ -54,7 +54,7 @@ def test_reboot_restarts_the_progress_timeout_and_the_restart_is_stored_in_the_l
     assert f"our reboot of {STUCK}" in kept[0], "with the outcome of the act: the pod may be gone a moment later"
 
 
-def test_time_in_which_the_step_process_was_frozen_does_not_count_towards_the_wait_before_a_delete() -> None:
+def test_stuck_machine_is_not_deleted_sooner_because_the_step_process_was_frozen() -> None:
     """Check that ten minutes in which the process is frozen, between its decision and the final Talos queries, do not
     count as time unreachable (F-C4).
     """

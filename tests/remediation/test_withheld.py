@@ -129,7 +129,7 @@ def test_talos_api_is_not_queried_once_the_run_has_decided_to_end(exit: Exit) ->
     assert asks(Verdict(exit, "it is over"), 5, looks=1) == [0]
 
 
-def test_no_reboot_is_sent_when_intent_cannot_be_recorded() -> None:
+def test_reboot_is_not_sent_if_it_cannot_first_be_recorded_in_the_lease() -> None:
     """Check that no reboot is sent if recording it in the Lease fails once, and that the next poll tries again."""
     bench = bench_of("workers", heals=True)
     failed: list[int] = []
@@ -148,7 +148,7 @@ def test_no_reboot_is_sent_when_intent_cannot_be_recorded() -> None:
     assert says(bench.text, "not be recorded", "[R-withheld]")
 
 
-def test_violated_safety_invariant_aborts_the_run_and_removes_the_planned_reboot_from_the_lease(
+def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_check_fails(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def violated(*_: object) -> None:

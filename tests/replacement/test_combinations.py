@@ -12,7 +12,7 @@ pytestmark = pytest.mark.thorough
 
 
 @pytest.mark.parametrize(("pool", "error"), [("w", Conflict), ("cp", Unreachable)])
-def test_failed_write_does_not_make_the_run_forget_that_a_new_machine_was_ready_and_may_hold_data(pool, error):
+def test_run_remembers_that_a_new_machine_may_hold_data_even_if_a_write_to_the_rollout_permit_fails(pool, error):
     lab, successor, healthy, errors = Lab(pool), f"{pool}-4", [True], [error("one failed write")]
     lab.check(lambda: healthy[0])
     lab.plan(successor, ready=60)
@@ -48,7 +48,7 @@ def test_deletion_of_a_worker_that_was_added_between_two_runs_is_tracked_as_a_re
     assert (lab.permitted, lab.only_record["departed"]) == (["w-1"], "w-3")
 
 
-def test_worker_added_between_runs_is_not_mistaken_for_the_replacement_of_a_scaled_down_one():
+def test_worker_added_between_runs_is_not_mistaken_for_a_replacement_when_the_pool_is_scaled_down():
     lab, gone = Lab("w", workers={"w": 1}), []
     lab.check(stable_seconds=200)
     lab.run().succeeded()
@@ -63,7 +63,7 @@ def test_worker_added_between_runs_is_not_mistaken_for_the_replacement_of_a_scal
     assert lab.granted_at("cp-1") - gone[0] >= 200
 
 
-def test_machine_added_by_a_scale_up_is_not_mistaken_for_a_replacement_that_starts_more_slowly():
+def test_machine_added_by_a_scale_up_is_not_mistaken_for_the_replacement_even_if_it_is_ready_first():
     lab = Lab("w")
     lab.plan("w-4", provision=100, boot=250)
     lab.once(lambda: lab.machine("w-4"), lambda: lab.after(5, lab.scale, "w", 4))
@@ -71,7 +71,7 @@ def test_machine_added_by_a_scale_up_is_not_mistaken_for_a_replacement_that_star
     assert lab.granted_at("w-2") >= lab.available_at("w-4") + SOAK - 1
 
 
-def test_worker_that_lost_its_node_ref_in_a_backup_restore_is_not_removed_while_a_check_fails():
+def test_failing_check_blocks_removing_a_worker_whose_node_ref_was_lost_in_a_restore_from_backup():
     lab = Lab("w", workers={"w": 2})
     lab.run().succeeded()
     lab.advance(HOUR)
@@ -84,7 +84,7 @@ def test_worker_that_lost_its_node_ref_in_a_backup_restore_is_not_removed_while_
     assert lab.removed == ["w-1", "w-2"]
 
 
-def test_replacement_created_between_runs_still_soaks_after_a_restore_from_backup():
+def test_new_machine_must_still_finish_its_soak_time_after_a_restore_from_backup():
     lab = Lab("w")
     lab.plan("w-1", drain=30)
     lab.on_removal("w-1", lab.after, 10, lab.lose_pod)

@@ -25,9 +25,7 @@ def blip(lab, name, seconds=10):
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
 )
-def test_failing_check_blocks_removing_a_failed_new_machine_that_served_workloads_between_two_runs(
-    pool, how, node_seen
-):
+def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_once_ran_workloads(pool, how, node_seen):
     lab, new = Lab(), f"{pool}-4"
     lab.change(pool, config="bad", **({"min_ready": 600} if how == "minready" else {}))
     lab.advance(3)
@@ -59,7 +57,7 @@ def test_failing_check_blocks_removing_a_failed_new_machine_that_served_workload
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_failing_check_blocks_removing_a_new_machine_that_may_have_been_ready_during_an_api_outage(pool, seconds):
+def test_failing_check_blocks_removing_a_new_machine_if_an_api_outage_hid_whether_it_became_ready(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -74,7 +72,7 @@ def test_failing_check_blocks_removing_a_new_machine_that_may_have_been_ready_du
     assert new not in lab.permitted
 
 
-def test_health_check_must_pass_for_its_full_period_again_after_a_new_machine_in_another_pool_reboots():
+def test_reboot_of_a_new_machine_in_one_pool_delays_the_next_pools_removal_until_checks_are_stable():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
     nudge = lab.nudge
@@ -90,7 +88,7 @@ def test_health_check_must_pass_for_its_full_period_again_after_a_new_machine_in
     assert lab.removed == ["a-1"]
 
 
-def test_control_plane_rollout_waits_while_workers_are_replaced_under_an_operators_gate_override():
+def test_control_plane_rollout_waits_while_an_operator_has_opened_the_gate_for_a_worker_rollout():
     lab = Lab("w")
     lab.back_off()
     lab.commit("cp")
@@ -132,7 +130,7 @@ def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting
 
 
 @pytest.mark.parametrize("cause", ["scaled", "surged"])
-def test_rollout_succeeds_with_two_surplus_machines_without_a_host(cause):
+def test_rollout_succeeds_although_the_pool_has_two_surplus_machines_that_never_got_a_host(cause):
     lab = Lab()
     lab.change("w", config="x", **({"replicas": 5} if cause == "scaled" else {"max_surge": 2, "max_unavailable": 0}))
     lab.advance(HOUR)
@@ -160,7 +158,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_run_reports_a_deadlock_if_an_unavailable_worker_leaves_no_budget_to_upgrade_the_control_plane():
+def test_run_reports_a_deadlock_if_a_down_worker_uses_the_budget_that_the_control_plane_needs():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -199,7 +197,7 @@ def test_surplus_machine_in_a_pool_with_the_on_delete_strategy_does_not_block_ot
     assert lab.removed == ["a-1", "a-2"], run.sentence
 
 
-def test_skip_for_repair_lets_a_broken_worker_be_replaced_even_with_an_unsupported_control_plane():
+def test_skip_for_repair_option_also_works_for_workers_whose_control_plane_kind_is_unsupported():
     lab = OtherControlPlane("w")
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.not_ready(lab, "w-2"))
@@ -208,7 +206,7 @@ def test_skip_for_repair_lets_a_broken_worker_be_replaced_even_with_an_unsupport
 
 
 @pytest.mark.thorough
-def test_run_frees_its_concurrency_slot_if_a_flapping_machine_keeps_restarting_the_soak_time():
+def test_run_is_suspended_if_an_unstable_machine_keeps_restarting_its_soak_time():
     lab = Lab("w")
     run = queued(lab, workersTimeout="10m", **canary(soak="30m"))
     lab.on_ready("w-4", every, lab, 1200, lambda: blip(lab, "w-4"), delay=100)

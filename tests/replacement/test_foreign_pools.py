@@ -73,7 +73,7 @@ def test_refusal_of_a_pool_with_max_surge_suggests_exempting_it():
 
 
 @pytest.mark.thorough
-def test_run_succeeds_with_a_nonzero_max_surge_pool_if_an_operator_has_opened_the_gate_for_that_pool():
+def test_run_accepts_a_pool_with_nonzero_max_surge_if_an_operator_has_opened_the_gate_for_it():
     lab = with_cloud_pool(exempt=False)
     permits.override(lab, "MachineDeployment/cloud")
     lab.commit("cloud", "metal")

@@ -45,7 +45,7 @@ def test_worker_without_a_host_is_removed_without_waiting_for_a_health_check_a_w
     assert (lab.permitted, lab.removed) == (["w-4"], ["w-4"])
 
 
-def test_worker_that_never_got_a_host_may_be_removed_while_another_replacement_is_unfinished():
+def test_worker_that_never_got_a_host_can_be_removed_while_a_control_plane_machine_is_being_replaced():
     lab = with_hostless_worker("cp")
     lab.nudges = False
     lab.check(lambda: False)
@@ -54,7 +54,7 @@ def test_worker_that_never_got_a_host_may_be_removed_while_another_replacement_i
     assert lab.permitted == ["w-4"]
 
 
-def test_worker_without_a_host_gets_no_permit_if_the_controller_would_delete_a_healthy_worker_instead():
+def test_no_permit_is_granted_for_a_hostless_worker_if_cluster_api_would_delete_a_healthy_one_first():
     lab = with_hostless_worker()
     faults.annotate(lab, "w-2", DELETE_MACHINE)
     lab.run(100, **held(lab, "check"))
@@ -62,7 +62,7 @@ def test_worker_without_a_host_gets_no_permit_if_the_controller_would_delete_a_h
 
 
 @each_hold
-def test_worker_with_host_but_no_node_waits_for_check_window_and_approval(hold):
+def test_worker_with_a_host_but_no_node_gets_no_permit_while_a_check_window_or_approval_is_pending(hold):
     lab = with_unregistered_worker()
     lab.advance(2 * REPAIR)
     lab.run(100, **held(lab, hold))
@@ -78,7 +78,7 @@ def test_worker_whose_host_never_got_a_node_is_replaced_first_once_the_repair_ti
 
 @each_hold
 @pytest.mark.parametrize("status", [(), (gaps.CONDITIONS, gaps.ADDRESSES)], ids=["providerID mismatch", "restore"])
-def test_worker_that_lost_its_node_ref_gets_no_permit_while_a_check_window_or_approval_blocks_removals(status, hold):
+def test_worker_that_lost_its_node_ref_must_still_wait_for_health_checks_windows_and_approval(status, hold):
     lab = Lab("w")
     lab.lose_node_reference("w-3")
     gaps.lose(lab, lab.machine("w-3"), *status)
@@ -87,7 +87,7 @@ def test_worker_that_lost_its_node_ref_gets_no_permit_while_a_check_window_or_ap
     assert lab.grants == []
 
 
-def test_worker_whose_status_was_lost_in_a_backup_restore_is_not_removed_while_a_health_check_fails():
+def test_failing_health_check_blocks_removing_a_worker_whose_status_was_lost_in_a_restore():
     """Check that a restored worker with an empty status waits for a failing health check.
 
     Only `spec.providerID` shows that it has a host.

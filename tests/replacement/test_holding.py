@@ -42,7 +42,7 @@ def test_soak_or_check_configured_only_for_workers_also_delays_the_control_plane
 
 
 @both_waits
-def test_next_machine_deployment_waits_for_soak_or_check_of_the_previous_ones_last_machine(wait):
+def test_next_worker_pool_waits_until_the_previous_pool_has_finished_its_soak_time_or_health_check(wait):
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.run(900, until=lambda: len(lab.grants) > 1, **waiting(lab, wait, "workers/a"))
     assert 0 <= lab.granted_at("b-1") - lab.available_at("a-2") - SOAK < 40
@@ -58,9 +58,7 @@ def test_workers_get_no_permit_until_a_new_control_plane_machine_has_passed_its_
 
 
 @pytest.mark.parametrize(("budget_scope", "overlaps"), [("scope", True), ("cluster", False)])
-def test_control_plane_waits_for_a_draining_worker_only_if_the_unavailability_budget_is_cluster_wide(
-    budget_scope, overlaps
-):
+def test_control_plane_waits_for_a_draining_worker_if_they_share_one_unavailability_budget(budget_scope, overlaps):
     lab = Lab("w")
     lab.plan("w-1", drain=100)
     lab.on_removal("w-1", lab.after, 10, lab.commit, "cp")
@@ -69,7 +67,7 @@ def test_control_plane_waits_for_a_draining_worker_only_if_the_unavailability_bu
     assert (lab.machine("w-1") is not None) is overlaps
 
 
-def test_soak_time_of_an_unchanged_pool_does_not_stop_control_plane_and_workers_rolling_out_together():
+def test_soak_time_configured_for_an_unchanged_pool_does_not_delay_other_pools():
     lab = Lab("a", workers={"a": 2, "b": 1})
     lab.plan("a-1", drain=100)
     lab.on_removal("a-1", lab.after, 10, lab.commit, "cp")
@@ -91,7 +89,7 @@ def test_unavailability_budget_of_two_allows_two_machines_to_be_replaced_at_once
     assert lab.most_records == 2
 
 
-def test_unavailability_budget_of_two_permits_one_worker_and_one_control_plane_machine_at_once():
+def test_budget_of_two_lets_a_worker_and_a_control_plane_machine_be_replaced_at_the_same_time():
     lab = Lab("w")
     lab.on_removal("w-1", lab.commit, "cp")
     lab.run(250, maxConcurrentUnavailable="2", **LONG_SOAK)
@@ -105,7 +103,7 @@ def test_failing_check_blocks_the_second_permit_even_if_two_machines_may_be_down
     assert lab.permitted == ["w-1"]
 
 
-def test_control_plane_permit_is_not_granted_until_some_time_after_a_worker_permit_was_revoked():
+def test_control_plane_permit_is_granted_no_sooner_than_39_seconds_after_a_worker_permit_is_revoked():
     lab = Lab("w")
     lab.stall("w")
     lab.on_grant(lab.commit, "cp", delay=10)
@@ -123,7 +121,7 @@ def test_control_plane_gets_no_permit_while_a_manually_allowed_worker_removal_is
 
 
 @both_waits
-def test_run_ends_only_after_the_last_replacement_has_finished_its_soak_or_check(wait):
+def test_run_waits_for_the_soak_time_or_health_check_after_the_last_machine_before_it_ends(wait):
     lab = Lab("w", workers={"w": 1})
     lab.run(**waiting(lab, wait)).succeeded()
     assert (lab.seconds >= lab.available_at("w-2") + SOAK, lab.records) == (True, [])
@@ -161,7 +159,7 @@ def test_next_run_still_waits_for_the_soak_time_that_a_superseded_run_left_unfin
 
 
 @pytest.mark.thorough
-def test_next_run_still_waits_for_the_soak_if_a_worker_commit_ended_the_previous_run():
+def test_next_run_still_waits_for_the_soak_time_if_a_new_commit_ended_the_previous_run():
     lab = Lab("w")
     lab.on_ready("w-4", lab.commit, "w", delay=20)
     lab.run(600, **SOAKING).refused("new-run")
@@ -182,7 +180,7 @@ def test_run_fails_if_a_scale_down_would_remove_more_machines_than_the_budget_al
 
 
 @pytest.mark.parametrize("parameters", [{}, {"maxConcurrentUnavailable": "2"} | SOAKING], ids=["no wait", "budget 2"])
-def test_two_machines_may_be_removed_together_if_there_is_no_soak_or_two_may_be_unavailable(parameters):
+def test_scale_down_may_remove_two_machines_at_once_without_a_soak_time_or_with_a_budget_of_two(parameters):
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", 4)
     lab.run(100, until=lambda: lab.removed, **parameters)

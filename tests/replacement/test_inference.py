@@ -44,7 +44,7 @@ def idle_run(lab: Lab, **parameters: str) -> None:
 
 @both_pools
 @pytest.mark.parametrize("loss", LOSSES)
-def test_soak_is_neither_skipped_nor_restarted_after_a_tool_upgrade_or_a_restore_from_backup(pool, loss):
+def test_soak_continues_where_it_left_off_after_this_tool_is_upgraded_or_a_backup_is_restored(pool, loss):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **SOAKING)
     lab.stop_run()
@@ -64,7 +64,7 @@ def test_soak_is_not_skipped_if_the_rollout_permit_loses_its_status_during_the_r
 
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
 @pytest.mark.parametrize("stage", [{"w-1": {"drain": 100}}, {"w-4": {"ready": 100}}], ids=["draining", "starting"])
-def test_control_plane_waits_for_an_unfinished_worker_replacement_even_if_its_record_was_lost(stage, loss):
+def test_control_plane_waits_for_a_worker_replacement_even_if_the_stored_record_of_it_was_lost(stage, loss):
     lab = Lab("w")
     for name, durations in stage.items():
         lab.plan(name, **durations)
@@ -81,7 +81,7 @@ def test_control_plane_waits_for_an_unfinished_worker_replacement_even_if_its_re
 @pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
-def test_next_pool_waits_for_the_last_new_machine_to_soak_even_if_the_replacement_record_was_lost(loss, pool, last):
+def test_next_pool_still_waits_for_the_soak_time_if_the_record_of_the_last_replacement_is_lost(loss, pool, last):
     lab = Lab(pool, "b", workers={"a": 2, "b": 1})
     lab.run(until=lambda: lab.is_ready(last))
     lab.stop_run()
@@ -90,7 +90,7 @@ def test_next_pool_waits_for_the_last_new_machine_to_soak_even_if_the_replacemen
     assert 0 <= lab.granted_at("b-1") - lab.available_at(last) - SOAK < 40
 
 
-def test_machine_updated_in_place_still_soaks_if_an_older_version_of_this_tool_did_not_record_the_update():
+def test_soak_time_applies_after_an_in_place_update_even_if_the_record_of_the_update_is_missing():
     lab = in_place()
     lab.run(150, **IN_PLACE, **SOAKING)
     lab.stop_run()
@@ -146,7 +146,7 @@ def test_control_plane_permit_waits_for_the_soak_of_a_worker_that_was_replaced_b
     assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
 
 
-def test_run_waits_only_once_for_stable_health_checks_after_several_machines_were_replaced_between_runs():
+def test_one_stable_period_of_the_health_checks_covers_all_machines_that_were_replaced_between_runs():
     lab, seen = Lab("cp"), []
     idle_run(lab)
     for name in ("w-1", "w-2", "w-3"):
@@ -161,7 +161,7 @@ def test_run_waits_only_once_for_stable_health_checks_after_several_machines_wer
     assert [each["pool"] for each in lab.records] == ["control-plane"]
 
 
-def test_replacement_that_began_between_runs_blocks_permits_while_its_new_machine_is_not_ready():
+def test_no_permit_is_granted_until_the_replacement_of_a_machine_deleted_between_runs_is_ready():
     lab = Lab("cp")
     idle_run(lab)
     lab.plan("w-4", ready=NEVER)

@@ -57,7 +57,7 @@ def test_unused_permit_is_revoked_while_machines_cannot_be_listed():
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("delay", [0, 1, 10])
-def test_rollout_finishes_after_a_list_failure_revoked_its_permit(pool, delay):
+def test_rollout_finishes_even_if_listing_machines_fails_just_after_a_permit_is_granted(pool, delay):
     lab = Disrupted(pool)
     lab.on_grant(lab.fail_lists, "Machine", 30, delay=delay)
     run = lab.run(pollInterval="5s")
@@ -93,7 +93,7 @@ def test_sigterm_revokes_only_the_permits_that_the_steps_own_run_granted(step, w
     assert len(lab.unrevoked) == left
 
 
-def test_check_on_nodes_holds_the_rollout_if_a_node_dies_together_with_the_controllers():
+def test_health_check_blocks_the_rollout_if_a_node_dies_while_the_cluster_api_controllers_are_down():
     """The Machine stays Ready, because nothing updates it. Only a check reads the Node itself."""
     lab, died = Disrupted("w"), []
 
@@ -128,7 +128,7 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
-def test_check_must_stay_healthy_after_a_hook_even_if_the_new_machines_status_is_briefly_stale(pool):
+def test_briefly_stale_machine_status_does_not_shorten_the_wait_for_a_health_check_after_a_hook(pool):
     """The hook starts a rebuild, which the check notices after 50 s, within its `stableFor`."""
     lab = Hooked(pool, hooks={"": {AFTER: ["purge"]}})
     lab.latency, lab.seconds_of[AFTER] = 2, 100

@@ -127,7 +127,7 @@ def test_run_blocked_by_a_failing_check_releases_the_max_concurrent_clusters_sem
 
 
 @pytest.mark.thorough
-def test_blocked_run_keeps_alerting_and_keeps_its_replacement_record_after_releasing_its_semaphore():
+def test_alert_for_a_blocked_run_keeps_firing_after_the_run_releases_its_argo_semaphore():
     lab = Lab("w", workers={"w": 2})
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
@@ -152,6 +152,6 @@ def test_run_keeps_the_max_concurrent_clusters_semaphore_while_one_of_its_machin
 
 
 @pytest.mark.thorough
-def test_run_blocked_by_a_failing_health_check_is_not_suspended_unless_max_concurrent_clusters_is_set():
+def test_run_waits_for_a_failing_check_without_suspending_if_max_concurrent_clusters_is_unset():
     lab = failing_check()
     assert lab.run(2 * HOUR, **RARE_POLLS).suspensions == []

@@ -85,7 +85,7 @@ def time_of_the_grant() -> float:
 
 
 @pytest.mark.parametrize("requests", range(8))
-def test_commit_that_arrives_just_before_a_permit_is_granted_causes_no_worker_removal(requests):
+def test_no_worker_is_removed_if_a_new_commit_races_with_the_granting_of_a_permit(requests):
     lab = approved_worker_rollout()
     lab.at(time_of_the_grant() - 0.15 - 0.3 * requests, lambda: lab.commit("w"))
     lab.runs[0].resume(100)
@@ -112,7 +112,7 @@ def test_revoked_permit_removes_no_machine_for_a_newer_commit_even_if_the_admiss
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_rollout_permit_records_the_up_to_date_machine_set_only_for_the_pool_that_has_a_permit():
+def test_rollout_permit_names_the_current_machine_set_of_only_those_pools_that_have_a_permit():
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")
@@ -120,7 +120,7 @@ def test_rollout_permit_records_the_up_to_date_machine_set_only_for_the_pool_tha
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
-def test_gate_blocks_a_new_commits_machine_set_only_until_the_pools_permit_is_used_or_revoked(ending):
+def test_new_commit_can_create_its_machine_set_once_the_pools_earlier_permit_is_used_or_revoked(ending):
     lab = Lab("w")
     if ending != "spent":
         lab.stall("w")
@@ -136,7 +136,7 @@ def test_gate_blocks_a_new_commits_machine_set_only_until_the_pools_permit_is_us
 
 
 @pytest.mark.parametrize("timeout", ["60m", "5m"])
-def test_commit_that_arrives_before_a_granted_permit_is_used_is_rolled_out_by_the_next_run(timeout):
+def test_commit_that_arrives_while_a_permit_is_unused_ends_the_run_and_the_next_run_rolls_it_out(timeout):
     lab = racing("w", workers={"w": 1})
     lab.stall("w")
     lab.on_grant(lab.commit, "w", delay=20)
@@ -223,7 +223,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
 
 
 @pytest.mark.parametrize("pod", ["running", "lost"])
-def test_permit_to_scale_down_a_replica_without_a_machine_never_removes_a_running_worker(pod):
+def test_permit_meant_for_an_already_deleted_worker_never_removes_a_running_worker(pod):
     lab = Lab("w")
     lab.nudges = False
     lab.check(lambda: bool(lab.removed), stable_seconds=0)

@@ -60,7 +60,7 @@ def test_unavailable_machine_with_a_ready_node_is_not_replaced_outside_the_maint
 
 
 @both_pools
-def test_unavailable_machine_with_a_ready_node_gets_a_permit_to_be_replaced_although_no_budget_is_left(pool, degrade):
+def test_unavailable_machine_whose_node_is_ready_is_replaced_although_the_budget_is_used_up(pool, degrade):
     lab = Lab(pool)
     lab.check()
     degrade(lab, f"{pool}-3")
@@ -81,7 +81,7 @@ def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_
 
 @both_pools
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
-def test_machine_with_node_pressure_gets_no_permit_while_a_health_check_soak_or_approval_is_pending(pool, hold):
+def test_machine_under_node_pressure_must_still_wait_for_health_checks_soak_time_and_approval(pool, hold):
     lab = Lab(pool)
     if hold == "check":
         lab.check_fails_after_a_removal(skip_for_repair=True)
@@ -107,14 +107,14 @@ def test_worker_under_node_pressure_is_replaced_first_even_if_its_pool_is_later_
     assert lab.removed == ["b-2", "a-1"]
 
 
-def test_worker_with_disk_pressure_is_replaced_before_the_control_plane_if_they_share_a_budget():
+def test_worker_with_disk_pressure_is_replaced_before_the_control_plane_if_the_budget_is_cluster_wide():
     lab = Lab("cp", "w")
     faults.pressure(lab, "w-3")
     lab.run(200, until=lambda: len(lab.removed) > 1, budgetScope="cluster")
     assert lab.removed == ["w-3", "cp-1"]
 
 
-def test_no_permit_is_granted_if_a_machine_has_disk_pressure_but_the_provider_would_remove_a_healthy_one():
+def test_no_permit_is_granted_to_remove_a_healthy_control_plane_machine_while_another_has_disk_pressure():
     lab = Lab("cp")
     faults.pressure(lab, "cp-3")
     run = lab.run(100)

@@ -85,7 +85,7 @@ def test_replacement_without_soak_or_check_finishes_when_the_new_machine_is_avai
     assert lab.grants[1].at - lab.available_at(f"{pool}-4") < 10
 
 
-def test_soak_starts_when_the_successor_is_available_and_not_when_it_is_ready():
+def test_soak_time_starts_only_after_the_new_machine_has_been_ready_for_min_ready_seconds():
     lab = Lab("w")
     lab.change("w", min_ready=100)
     lab.run(900, until=second_permit(lab), **SOAKING)
@@ -93,7 +93,7 @@ def test_soak_starts_when_the_successor_is_available_and_not_when_it_is_ready():
 
 
 @both_pools
-def test_time_for_which_a_health_check_must_keep_passing_starts_when_the_new_machine_is_available(pool):
+def test_health_checks_stable_for_timer_starts_when_the_new_machine_becomes_available(pool):
     lab = Lab(pool)
     lab.check()
     lab.plan(f"{pool}-4", ready=60)
@@ -130,7 +130,7 @@ def test_replacement_record_of_a_revoked_unused_permit_is_dropped_after_the_grac
     assert (len(lab.grants), lab.removed, len(seen), lab.records) == (1, [], 1, [])
 
 
-def test_replacement_is_still_tracked_if_a_stale_admission_cache_lets_a_revoked_permit_be_used():
+def test_replacement_is_tracked_even_if_the_machine_is_removed_just_after_its_permit_was_revoked():
     lab = Lab("w")
     lab.stall("w")
     lab.check(lambda: not lab.grants or bool(lab.removed))
@@ -182,7 +182,7 @@ def test_existing_replacement_record_is_reused_if_the_new_machine_is_deleted_and
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-5") - SOAK < 10
 
 
-def test_replacement_cancelled_by_a_scale_down_needs_no_soak_but_still_waits_for_health_checks():
+def test_machine_removed_by_a_scale_down_is_followed_by_health_checks_but_no_soak_time():
     lab, seen = Lab("w"), []
     lab.check(lambda: not lab.removed or lab.seconds >= 200)
     lab.on_removal("w-1", lab.scale, "w", 2)
@@ -192,7 +192,7 @@ def test_replacement_cancelled_by_a_scale_down_needs_no_soak_but_still_waits_for
     assert 200 + STABLE <= lab.grants[1].at < 260
 
 
-def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
+def test_control_plane_scale_down_waits_after_each_removal_until_the_health_check_has_passed_long_enough():
     lab = Lab(control_planes=5)
     lab.check(stable_seconds=60)
     lab.scale("cp", 3)
@@ -202,7 +202,7 @@ def test_control_plane_scale_down_waits_for_stable_checks_after_each_machine():
     assert lab.records == []
 
 
-def test_control_plane_permit_waits_for_checks_to_pass_for_a_full_period_after_a_worker_scale_down():
+def test_worker_scale_down_delays_a_control_plane_permit_until_the_health_checks_are_stable_again():
     lab = Lab("cp")
     lab.check(stable_seconds=100)
     lab.at(80, lambda: lab.scale("w", 2))
@@ -210,7 +210,7 @@ def test_control_plane_permit_waits_for_checks_to_pass_for_a_full_period_after_a
     assert 100 <= lab.grants[0].at - lab.removed_at("w-1") < 150
 
 
-def test_machine_updated_in_place_is_recorded_as_its_own_replacement_and_soaks():
+def test_in_place_update_is_tracked_like_a_replacement_and_is_followed_by_the_soak_time():
     lab, seen = in_place(), []
     lab.at(200, lambda: seen.extend(lab.records))
     lab.run(900, until=second_permit(lab), **IN_PLACE, **SOAKING)

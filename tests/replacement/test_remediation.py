@@ -34,7 +34,7 @@ def hung_successor(pool: str) -> Lab:
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("wait", ["soak", "failing check"])
-def test_remediation_deletes_a_stuck_new_machine_although_its_own_replacement_is_unfinished(pool, wait):
+def test_remediation_deletes_a_stuck_new_machine_without_waiting_for_its_soak_time_or_health_check(pool, wait):
     lab = hung_successor(pool)
     if wait == "failing check":
         lab.check_fails_after_a_removal()
@@ -51,14 +51,14 @@ def served_then_failed() -> Lab:
     return lab
 
 
-def test_remediation_does_not_delete_a_formerly_ready_new_machine_while_a_health_check_fails():
+def test_failing_health_check_stops_remediation_from_deleting_a_new_machine_that_was_once_ready():
     lab = served_then_failed()
     lab.check(lambda: False, skip_for_repair=True)
     assert deleted(lab, **LONG_SOAK) == []
     assert lab.urgent
 
 
-def test_if_health_checks_pass_remediation_may_delete_a_new_machine_that_failed_after_being_ready():
+def test_remediation_deletes_a_new_machine_that_broke_after_becoming_ready_if_health_checks_pass():
     lab = served_then_failed()
     lab.check()
     assert deleted(lab, **LONG_SOAK) == ["w-4"]

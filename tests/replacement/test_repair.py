@@ -44,7 +44,7 @@ def test_machine_that_recovers_before_the_repair_timeout_is_not_replaced_ahead_o
 
 
 @pytest.mark.parametrize("earlier", ["outage", "pressure"])
-def test_machine_that_just_became_not_ready_does_not_count_as_broken_because_of_an_earlier_problem(earlier):
+def test_earlier_problem_does_not_make_a_machine_count_as_broken_as_soon_as_it_becomes_not_ready(earlier):
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
@@ -58,7 +58,7 @@ def test_machine_that_just_became_not_ready_does_not_count_as_broken_because_of_
 
 
 @pytest.mark.parametrize("annotated", [False, True])
-def test_powered_off_worker_skips_the_maintenance_window_only_if_it_has_the_delete_machine_annotation(annotated):
+def test_powered_off_worker_needs_the_delete_machine_annotation_to_be_replaced_outside_a_window(annotated):
     lab = Lab("w")
     faults.power_loss(lab, "w-3")
     if annotated:
@@ -117,7 +117,7 @@ def test_broken_worker_is_replaced_before_a_pool_that_is_earlier_in_the_order():
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL)],
     ids=["cp-window", "w-window", "w-approval"],
 )
-def test_broken_machine_is_replaced_without_window_or_approval_while_the_others_wait(pool, hold):
+def test_only_a_broken_machine_is_replaced_without_waiting_for_a_window_or_an_approval(pool, hold):
     lab = Lab(pool)
     lab.break_node(f"{pool}-1")
     run = lab.run(300, **hold)
@@ -144,7 +144,7 @@ def test_broken_machine_is_not_removed_until_the_last_new_machine_has_finished_i
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_cannot_skip_the_maintenance_window_or_approval_during_another_replacement(hold):
+def test_broken_machine_must_wait_for_the_window_or_approval_if_another_replacement_is_unfinished(hold):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -167,7 +167,7 @@ def test_broken_control_plane_machine_gets_a_permit_despite_an_unfinished_worker
 
 
 @pytest.mark.parametrize("fault", [faults.not_ready, faults.pressure, etcd_faults.stop_etcd])
-def test_broken_control_plane_machine_obeys_the_quorum_rules(fault):
+def test_broken_control_plane_machine_gets_no_permit_while_another_control_plane_machine_is_unhealthy(fault):
     lab = Lab("cp", control_planes=5)
     fault(lab, "cp-3")
     lab.break_node("cp-1")

@@ -49,7 +49,7 @@ def test_broken_machine_is_not_replaced_if_a_health_check_was_already_failing_be
     assert_held_and_paged(failing_machine(pool, check_fails_at=FAILURE - 90), f"{pool}-1")
 
 
-def test_machine_that_lost_power_gets_a_permit_although_that_made_a_skip_for_repair_check_fail():
+def test_machine_that_lost_power_gets_a_permit_despite_a_failing_check_that_sets_skip_for_repair():
     lab = Lab("w")
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < FAILURE, skip_for_repair=True)
@@ -134,7 +134,7 @@ def test_broken_machine_gets_permit_once_the_check_passes(pool):
     assert lab.grants[0].at >= passes_from + STABLE
 
 
-def test_broken_control_plane_machine_gets_no_permit_while_a_worker_replacement_keeps_a_check_failing():
+def test_check_that_fails_after_a_worker_replacement_blocks_replacing_a_broken_control_plane_machine():
     lab = Lab("w")
     lab.check_fails_after_a_removal(skip_for_repair=True)
     lab.on_ready("w-4", lab.commit, "cp", delay=40)

@@ -68,7 +68,7 @@ def test_new_machine_that_was_never_ready_is_removed_without_waiting_for_window_
 
 
 @both_pools
-def test_after_a_bad_commit_is_fixed_only_the_new_machine_that_was_never_ready_gets_a_permit(pool):
+def test_new_machine_that_never_became_ready_gets_the_next_permit_once_the_bad_commit_is_fixed(pool):
     lab = stuck(pool)
     lab.commit(pool)
     if pool == "cp":
@@ -103,7 +103,7 @@ def test_permit_to_remove_a_new_machine_that_was_never_ready_is_revoked_when_it_
 
 @both_pools
 @pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
-def test_after_a_revert_a_failing_check_blocks_the_removal_of_a_new_machine_that_has_ever_been_ready(pool, fails_later):
+def test_failing_health_check_blocks_reverting_a_new_machine_once_that_machine_has_been_ready(pool, fails_later):
     lab = Lab(pool)
     lab.check_fails_after_a_removal(skip_for_repair=True)
     if fails_later:
@@ -117,7 +117,7 @@ def test_after_a_revert_a_failing_check_blocks_the_removal_of_a_new_machine_that
 
 @both_pools
 @pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
-def test_failing_check_blocks_removing_a_reverted_commits_machine_if_it_was_ready_between_two_runs(pool, seen):
+def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_the_machine_was_once_ready(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(name, boot=40, ready=60)
@@ -135,7 +135,7 @@ def test_failing_check_blocks_removing_a_reverted_commits_machine_if_it_was_read
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_failing_check_blocks_removing_a_new_machine_that_was_ready_only_during_a_workload_api_outage():
+def test_failing_check_blocks_removing_a_new_machine_that_was_briefly_ready_during_a_workload_api_outage():
     """Check that a replacement that was Ready only during a workload API outage waits for the failing check.
 
     Cluster API keeps the last Node conditions for five minutes, so they show no transition.
@@ -152,7 +152,7 @@ def test_failing_check_blocks_removing_a_new_machine_that_was_ready_only_during_
 
 
 @both_pools
-def test_new_machine_with_a_ready_node_under_resource_pressure_is_not_removed_while_a_check_fails(pool):
+def test_failing_health_check_blocks_removing_a_new_machine_whose_node_has_been_ready(pool):
     """Check that a replacement whose Node has been Ready waits for the failing check, although its Machine has never
     been Ready.
     """
@@ -167,7 +167,7 @@ def test_new_machine_with_a_ready_node_under_resource_pressure_is_not_removed_wh
 
 
 @both_pools
-def test_stuck_new_machine_cannot_skip_a_failing_health_check_if_its_replacement_record_was_lost(pool):
+def test_failing_health_check_blocks_removing_a_stuck_new_machine_if_its_history_was_lost(pool):
     lab = stuck(pool)
     lab.drop_status()
     revert_and_run(lab, pool)
@@ -185,7 +185,7 @@ def test_machine_added_by_a_scale_up_is_not_removed_while_a_check_fails_even_if_
     assert lab.grants == []
 
 
-def test_failing_check_blocks_reverting_an_in_place_update_even_on_the_machine_that_the_update_broke():
+def test_failing_health_check_blocks_reverting_an_in_place_update_that_broke_a_machine():
     lab = in_place()
     lab.broken.add("cp-1")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)

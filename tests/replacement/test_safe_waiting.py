@@ -81,7 +81,7 @@ def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_
     assert lab.judge.peak == 1
 
 
-def test_leftover_surge_machine_that_gets_a_removed_machines_host_is_recorded_as_its_replacement():
+def test_leftover_surge_machine_counts_as_the_replacement_if_it_takes_over_the_freed_host():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.run(250, **LONG_SOAK)
@@ -98,7 +98,7 @@ def test_surplus_worker_without_a_host_does_not_block_the_control_plane_rollout(
 
 @pytest.mark.parametrize("paused", [False, True])
 @pytest.mark.parametrize("manual", ["a", "b"])
-def test_on_delete_pool_gets_no_permit_and_does_not_block_other_pools(manual, paused):
+def test_pool_with_the_ondelete_strategy_gets_no_permit_and_does_not_block_other_pools(manual, paused):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {manual}
     lab.change(manual, strategy="OnDelete")
     lab.commit("a", "b")

@@ -59,7 +59,7 @@ def test_new_worker_that_was_never_ready_is_not_removed_if_no_worker_could_be_cr
 
 
 @pytest.mark.thorough
-def test_broken_worker_is_replaced_once_control_plane_is_upgraded():
+def test_in_a_kubernetes_upgrade_a_broken_worker_is_replaced_right_after_the_control_plane():
     lab = Lab(workers={"w": 2})
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -68,7 +68,7 @@ def test_broken_worker_is_replaced_once_control_plane_is_upgraded():
     assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-2", "w-1"]
 
 
-def test_broken_worker_is_removed_after_a_scale_down_even_if_no_new_machine_can_be_created():
+def test_broken_surplus_worker_is_removed_even_while_cluster_api_cannot_create_new_workers():
     lab = Lab("w", workers={"w": 2})
     lab.replace_first("w-3", **LONG_SOAK)
     lab.stop_run()
@@ -120,14 +120,14 @@ def test_control_plane_upgrade_does_not_wait_for_a_worker_that_can_only_be_creat
     assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
 
 
-def test_soak_between_control_plane_machines_is_not_skipped_for_a_worker_that_awaits_the_upgrade():
+def test_control_plane_upgrade_keeps_its_soak_time_even_while_a_missing_worker_waits_for_that_upgrade():
     lab = waiting_slot()
     lab.run(250, **LONG_SOAK)
     assert lab.permitted == ["w-1", "cp-1"]
 
 
 @pytest.mark.parametrize("check_pool", ["", "workers/w"])
-def test_deadlock_between_control_plane_and_workers_sends_an_alert_with_fixes_and_the_run_keeps_waiting(check_pool):
+def test_run_sends_an_alert_and_keeps_waiting_if_the_control_plane_and_the_workers_block_each_other(check_pool):
     lab = cycle()
     lab.check(*lab.checks.values(), pool=check_pool)
     run = lab.run(700)
@@ -138,7 +138,7 @@ def test_deadlock_between_control_plane_and_workers_sends_an_alert_with_fixes_an
 
 
 @pytest.mark.thorough
-def test_reverting_an_upgrade_ends_the_deadlock_in_which_control_plane_and_worker_wait_for_each_other():
+def test_reverting_the_control_plane_upgrade_ends_a_deadlock_between_control_plane_and_workers():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
@@ -146,7 +146,7 @@ def test_reverting_an_upgrade_ends_the_deadlock_in_which_control_plane_and_worke
 
 
 @pytest.mark.thorough
-def test_gate_overrides_end_the_deadlock_in_which_control_plane_and_worker_wait_for_each_other():
+def test_operator_can_end_a_deadlock_between_control_plane_and_workers_by_overriding_the_gate():
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))
     lab.on_ready("cp-4", lab.override, "cp-2", delay=40)
@@ -155,14 +155,14 @@ def test_gate_overrides_end_the_deadlock_in_which_control_plane_and_worker_wait_
     assert lab.permitted == ["w-1", "w-2"]
 
 
-def test_deadlock_between_a_control_plane_upgrade_and_a_missing_worker_is_notified_with_a_fix_command():
+def test_alert_includes_a_fix_command_if_a_control_plane_upgrade_and_a_missing_worker_block_each_other():
     lab = waiting_slot()
     run = lab.run(250, budgetScope="cluster")
     assert lab.permitted == ["w-1"]
     assert any("[cycle]" in message.text and "--machine cp-1" in message.text for message in lab.urgent), run.sentence
 
 
-def test_run_reports_a_deadlock_early_if_a_missing_worker_and_a_control_plane_upgrade_block_each_other():
+def test_run_reports_a_deadlock_if_a_missing_worker_and_a_control_plane_upgrade_block_each_other():
     lab = Lab("w")
     lab.check(lambda: not lab.removed)
     lab.change("cp", version=NEW)

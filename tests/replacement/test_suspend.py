@@ -11,7 +11,7 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 @both_pools
-def test_suspend_withholds_the_next_permit_until_it_is_lifted(pool):
+def test_suspending_the_workflow_withholds_the_next_permit_until_it_is_resumed(pool):
     """Check that suspending the Workflow withholds the next permit until it is resumed, even for longer than the run's
     timeouts.
     """
@@ -33,7 +33,7 @@ def test_suspend_revokes_an_unused_permit(pool):
 
 
 @both_pools
-def test_suspend_just_before_a_grant_prevents_the_permit(pool):
+def test_permit_is_not_granted_if_the_workflow_is_suspended_just_before_it_is_due(pool):
     lab = Lab(pool)
     lab.on_ready(f"{pool}-4", lab.set_suspend, True, delay=3.5)
     lab.run(150, pollInterval="5m")

@@ -102,7 +102,7 @@ def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait)
 
 
 @pytest.mark.thorough
-def test_alert_is_raised_when_an_unready_machine_still_blocks_the_rollout_after_the_window_opens():
+def test_alert_is_raised_if_a_down_machine_still_blocks_the_rollout_after_the_maintenance_window_opens():
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "cp-2"))
     run = lab.run(HOUR + 400, **SOON)
@@ -128,7 +128,7 @@ def test_waiting_run_is_not_superseded_by_a_newer_run_that_has_already_failed():
     assert lab.run(900, **WINDOW).waits == []
 
 
-def test_approval_is_requested_again_after_a_control_plane_commit_that_triggers_no_new_run():
+def test_waiting_run_asks_for_approval_again_after_a_new_commit_changes_the_control_plane():
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("cp"))
     run = lab.run(1500, **APPROVAL)
@@ -137,7 +137,7 @@ def test_approval_is_requested_again_after_a_control_plane_commit_that_triggers_
 
 
 @pytest.mark.parametrize(("pool", "wait"), [("cp", WINDOW), ("w", WINDOW), ("w", APPROVAL)])
-def test_commit_to_workers_fails_the_waiting_run_and_a_resubmitted_run_waits_again(pool, wait):
+def test_waiting_run_fails_and_asks_for_a_new_run_if_a_commit_changes_the_workers(pool, wait):
     lab = Watched(pool)
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**wait)
@@ -162,7 +162,7 @@ def test_run_succeeds_with_nothing_to_roll_out_if_the_commit_is_reverted_while_i
     assert (ends(run), run.report.exit, run.report.decision) == ([Decision.ROLL], 0, Decision.CONVERGED)
 
 
-def test_report_still_shows_the_control_plane_rollout_if_the_unapproved_worker_commit_is_reverted():
+def test_report_shows_the_finished_control_plane_rollout_even_if_the_worker_change_is_then_reverted():
     lab = Watched("cp", "w")
     lab.at(900, lambda: lab.revert("w"))
     report = lab.run(**APPROVAL).report
@@ -222,7 +222,7 @@ def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_u
     assert sum(each.event == "held" for each in lab.messages) == 1
 
 
-def test_resuming_after_a_manual_suspend_is_not_an_approval_even_if_the_pod_restarted():
+def test_resuming_a_manually_suspended_run_after_a_pod_restart_does_not_count_as_approval():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(330, lab.kill_pod)
@@ -231,7 +231,7 @@ def test_resuming_after_a_manual_suspend_is_not_an_approval_even_if_the_pod_rest
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
-def test_argo_resume_approves_a_run_even_if_its_workflow_was_suspended_and_unsuspended_before():
+def test_argo_resume_still_counts_as_approval_after_an_earlier_manual_suspension_has_ended():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(400, lambda: lab.set_suspend(False))
@@ -240,7 +240,7 @@ def test_argo_resume_approves_a_run_even_if_its_workflow_was_suspended_and_unsus
 
 
 @both_waits
-def test_new_run_takes_over_the_lease_of_a_failed_run_and_then_waits_without_restarting_its_wait_step(wait):
+def test_new_run_takes_over_the_lease_of_a_run_that_failed_while_waiting(wait):
     lab = Watched("w")
     lab.run(100, **wait).publish("Failed")
     run = lab.run(600, scope="workers", **wait)
@@ -261,7 +261,7 @@ def test_only_a_dead_worker_is_replaced_while_the_maintenance_window_is_closed()
     assert (lab.permitted, ends(run), run.exit) == (["w-2"], [Decision.ROLL], None)
 
 
-def test_run_keeps_waiting_if_two_control_plane_machines_are_not_ready_when_the_window_opens():
+def test_run_keeps_waiting_if_two_control_plane_machines_are_down_when_the_maintenance_window_opens():
     lab = Watched("w")
     lab.at(1190, lambda: [faults.not_ready(lab, name) for name in ("cp-1", "cp-2")])
     run = lab.run(1290, **SOON)
@@ -269,7 +269,7 @@ def test_run_keeps_waiting_if_two_control_plane_machines_are_not_ready_when_the_
 
 
 @pytest.mark.parametrize("another_run", [False, True])
-def test_argo_retry_of_a_run_that_ended_while_waiting_for_approval_does_not_count_as_approved(another_run):
+def test_retrying_a_failed_run_in_argo_does_not_approve_its_unanswered_approval_request(another_run):
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**APPROVAL)
@@ -284,7 +284,7 @@ def test_argo_retry_of_a_run_that_ended_while_waiting_for_approval_does_not_coun
 
 
 @pytest.mark.thorough
-def test_health_check_is_still_evaluated_after_a_waiting_run_releases_its_argo_semaphore():
+def test_run_keeps_evaluating_a_failing_health_check_after_it_lets_other_clusters_roll_out_first():
     lab = Watched("w")
     lab.check(lambda: lab.seconds > 2 * HOUR)
     run = lab.run(3 * HOUR, queue=True)

@@ -28,7 +28,7 @@ def test_safety_model_reports_no_violation_for_a_correct_rollout() -> None:
 
 
 @pytest.mark.parametrize("pending", ["successor", "rebuild", "soak"])
-def test_run_that_succeeds_before_the_last_machine_replacement_finishes_is_a_violation(pending: str) -> None:
+def test_safety_model_flags_a_run_that_succeeds_before_the_last_machine_replacement_has_finished(pending: str) -> None:
     script = Script(soak=600 if pending == "soak" else 0)
     script.permit("w-1")
     script.create("w-4") if pending == "successor" else script.start("w-4")
@@ -38,7 +38,7 @@ def test_run_that_succeeds_before_the_last_machine_replacement_finishes_is_a_vio
     assert script.unsafe() == {"early-success"}
 
 
-def test_safety_model_does_not_require_a_soak_after_a_scale_down() -> None:
+def test_safety_checker_accepts_a_run_that_completes_a_scale_down_without_waiting_for_the_soak_time() -> None:
     script = Script(soak=600)
     script.pool("w", replicas=2)
     script.permit("w-3")
@@ -47,7 +47,7 @@ def test_safety_model_does_not_require_a_soak_after_a_scale_down() -> None:
 
 
 @pytest.mark.parametrize("cause", [None, "commit", "budget"])
-def test_safety_checker_reports_a_run_that_failed_without_a_new_commit_or_a_budget_violation(
+def test_safety_checker_flags_a_run_that_fails_for_no_good_reason(
     cause: str | None,
 ) -> None:
     script = Script()
@@ -60,14 +60,14 @@ def test_safety_checker_reports_a_run_that_failed_without_a_new_commit_or_a_budg
     assert script.unsafe() == (set() if cause else {"needless-failure"})
 
 
-def test_safety_model_reports_a_stalled_rollout_of_a_healthy_cluster_even_if_an_operator_was_paged() -> None:
+def test_safety_checker_flags_a_stalled_rollout_of_a_healthy_cluster_even_if_an_alert_was_sent() -> None:
     script = Script()
     script.history.notices.append(Notice(script.now, urgent=True))
     script.wait(2 * HOUR)
     assert script.kinds() == {"unfinished"}
 
 
-def test_safety_checker_reports_a_rollout_as_unfinished_if_a_broken_machine_remains_after_a_revert() -> None:
+def test_safety_checker_flags_a_broken_machine_that_is_still_not_replaced_two_hours_after_a_revert() -> None:
     script = Script()
     script.permit("w-1")
     script.create("w-4", had_node=True, bad_spec=True, outdated=True)
@@ -97,7 +97,7 @@ def test_safety_checker_requires_a_stuck_rollout_to_alert_within_an_hour_and_the
     assert script.kinds() == kinds
 
 
-def test_safety_checker_reports_no_stalled_rollout_if_the_run_has_already_failed() -> None:
+def test_safety_checker_does_not_flag_a_rollout_as_stalled_after_the_run_has_failed() -> None:
     script = Script()
     script.pool("w", bad_spec=True)
     script.end_run("failed")

@@ -7,7 +7,7 @@ from tests.replicated.model.facts import Interval
 
 
 @pytest.mark.parametrize(("copies", "kind"), [(2, "last-copy"), (3, "during-rebuild")])
-def test_permit_during_storage_rebuild_is_a_violation(copies: int, kind: str) -> None:
+def test_safety_model_flags_a_permit_that_is_granted_while_storage_is_rebuilding(copies: int, kind: str) -> None:
     script = Script(copies)
     script.permit("w-1")
     script.start("w-4")
@@ -22,14 +22,14 @@ def test_safety_checker_reports_a_permit_granted_while_another_machine_is_being_
     assert script.unsafe() == {"failing-check", "overlap"}
 
 
-def test_safety_checker_judges_only_permits_and_ignores_machines_removed_without_one() -> None:
+def test_safety_checker_does_not_blame_the_run_for_machines_that_were_removed_without_a_permit() -> None:
     script = Script()
     script.remove("w-1")
     script.remove("w-2")
     assert script.unsafe() == set()
 
 
-def test_safety_model_reports_a_permit_as_unsafe_if_it_removes_two_machines_with_copies_of_one_volume() -> None:
+def test_permit_that_removes_two_copies_of_the_same_volume_at_once_is_reported_as_unsafe() -> None:
     script = Script()
     script.pool("w", replicas=2)
     script.permit("w-1", "w-2")
@@ -37,7 +37,7 @@ def test_safety_model_reports_a_permit_as_unsafe_if_it_removes_two_machines_with
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_safety_checker_reports_a_permit_granted_while_the_storage_health_check_should_be_failing(
+def test_safety_checker_reports_a_permit_granted_when_storage_has_been_unhealthy_long_enough_to_notice(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -51,7 +51,7 @@ def test_safety_checker_reports_a_permit_granted_while_the_storage_health_check_
     ("age", "pod_lost", "kinds"),
     [(35, False, set()), (45, False, {"last-copy", "overlap"}), (45, True, set())],
 )
-def test_safety_model_flags_the_use_of_a_permit_that_the_run_should_have_revoked_by_then(
+def test_safety_model_flags_a_permit_that_is_used_45_seconds_after_another_machine_was_removed(
     age: float, pod_lost: bool, kinds: set[str]
 ) -> None:
     script = Script()
@@ -96,7 +96,7 @@ def test_removing_a_new_machine_while_a_check_fails_is_unsafe_if_that_machine_wa
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(5, set()), (100, {"last-copy", "overlap"})])
-def test_removing_a_machine_other_than_the_permitted_one_is_unsafe_unless_deletion_order_just_changed(
+def test_safety_model_flags_the_removal_of_a_machine_other_than_the_one_that_has_the_permit(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -112,7 +112,7 @@ def test_removing_a_machine_other_than_the_permitted_one_is_unsafe_unless_deleti
 
 
 @pytest.mark.parametrize("unmet", [None, "option", "duration", "Node is Ready", "failed before", "other machine"])
-def test_safety_model_flags_a_repair_that_skips_a_failing_health_check_without_qualifying_for_that(
+def test_safety_model_flags_a_repair_that_ignores_a_failing_health_check_when_that_is_not_allowed(
     unmet: str | None,
 ) -> None:
     script = Script(skip_for_repair=unmet != "option")
@@ -130,7 +130,7 @@ def test_safety_model_flags_a_repair_that_skips_a_failing_health_check_without_q
 
 
 @pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
-def test_removing_a_control_plane_machine_while_a_worker_is_missing_is_safe_only_to_repair_or_upgrade(
+def test_control_plane_permit_with_a_worker_missing_is_unsafe_except_for_a_repair_or_an_upgrade(
     reason: str | None,
 ) -> None:
     script = Script()
@@ -144,7 +144,7 @@ def test_removing_a_control_plane_machine_while_a_worker_is_missing_is_safe_only
 
 
 @pytest.mark.parametrize(("replicas", "kinds"), [(3, {"no-successor"}), (2, set())])
-def test_permit_for_a_worker_that_cannot_be_recreated_is_flagged_as_unsafe_unless_its_pool_shrinks(
+def test_safety_model_flags_a_permit_to_replace_a_worker_that_cannot_be_recreated(
     replicas: int, kinds: set[str]
 ) -> None:
     script = Script()
@@ -155,7 +155,9 @@ def test_permit_for_a_worker_that_cannot_be_recreated_is_flagged_as_unsafe_unles
 
 
 @pytest.mark.parametrize(("delay", "kind"), [(0.5, "spec-race"), (200, "other-spec")])
-def test_safety_model_flags_a_permit_that_is_granted_before_a_commit_and_used_after_it(delay: float, kind: str) -> None:
+def test_safety_checker_reports_a_violation_if_a_permit_is_used_after_the_pools_spec_has_changed(
+    delay: float, kind: str
+) -> None:
     script = Script(admission_lag=1)
     permit = script.grant("w-1")
     script.wait(delay)
@@ -165,7 +167,7 @@ def test_safety_model_flags_a_permit_that_is_granted_before_a_commit_and_used_af
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
-def test_safety_checker_reports_a_machine_removal_that_starts_long_after_the_run_was_suspended(
+def test_safety_checker_flags_a_machine_removal_that_starts_50_seconds_after_the_run_was_suspended(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()

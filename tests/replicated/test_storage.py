@@ -14,7 +14,7 @@ def serving(hosts: str, down: str = "") -> dict[str, bool]:
     return {name: name not in down for name in hosts}
 
 
-def test_copy_lost_with_a_deleted_host_is_rebuilt_on_the_new_host() -> None:
+def test_volume_copy_on_a_deleted_host_is_rebuilt_on_the_new_host() -> None:
     data = storage("ab")
     data.update(0, serving("b"))
     assert data.volumes == ((Copy(None, "a"), Copy("b")),)

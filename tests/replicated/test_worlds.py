@@ -50,7 +50,7 @@ def assert_no_violation(scenario: Scenario) -> Operator:
 
 
 @pytest.mark.parametrize("seed", seeds(3, 40, 300))
-def test_rollout_with_random_faults_violates_no_rule_of_the_safety_model(seed: int) -> None:
+def test_simulated_rollout_with_random_faults_never_violates_a_safety_rule(seed: int) -> None:
     assert_no_violation(draw(seed))
 
 
@@ -69,7 +69,7 @@ def test_rollout_with_a_rare_fault_violates_no_rule_of_the_safety_model(situatio
 
 
 @pytest.mark.deep
-def test_check_that_never_passes_is_reported_daily() -> None:
+def test_operator_is_reminded_daily_of_a_health_check_that_never_passes() -> None:
     broken = Disturbance("broken-source", "start", 1, 0)
     assert_no_violation(replace(SMALL, disturbances=(broken,), watch_for_a_day=True))
 

@@ -7,7 +7,7 @@ ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kub
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
 STEPS, ACT, MAIN = "guards/steps.py", "guards/runner/remediator.py", "guards/__main__.py"
 EDGE = "tests/kube/api/test_"
-CERTIFICATE = EDGE + "tls.py::test_no_read_is_sent_to_server_with_invalid_certificate"
+CERTIFICATE = EDGE + "tls.py::test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate"
 ROTATED = EDGE + "client.py::test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401"
 LOST = "tests/remediation/test_lost_deletes.py::"
 VERIFY = "ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE"
@@ -50,7 +50,7 @@ BUGS = (
     Bug("e-half-a-list", LISTS, "    if version is not None and version != int(text):", "    if False:",
         EDGE + "lists.py::test_inconsistent_second_page_fails_whole_list"),
     Bug("e-restored-is-a-bug", "guards/kube/errors.py", "exit = Exit.REFUSED\n\n\nclass Forbidden", "exit = Exit.BUG\n\n\nclass Forbidden",
-        "tests/steps/test_steps.py::test_step_exits_as_refused_if_the_api_serves_older_data_after_an_etcd_restore"),
+        "tests/steps/test_steps.py::test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_restore"),
     Bug("e-lost-delete-forgotten", "guards/runner/remediator.py", "        except (Unproven, KubeError):  # also",
         "        except (Unproven, KubeError):\n            self._withdraw(act)\n            raise\n        except ZeroDivisionError:  # also",
         "tests/remediation/test_lost_deletes.py::test_a_delete_that_never_arrived_is_not_sent_again"),

@@ -239,21 +239,21 @@ BUGS = (
         LEDGER,
         " or live.get(act.pool) == act.generation",
         "",
-        "tests/core/test_ledger.py::test_reboot_or_delete_counts_towards_max_remediations_until_a_day_passes_and_the_pool_spec_changes",
+        "tests/core/test_ledger.py::test_remediation_stops_counting_towards_the_limit_once_a_day_has_passed_and_the_spec_has_changed",
     ),
     Bug(
         "b-only-this-generation",
         LEDGER,
         "act.at > since or ",
         "",
-        "tests/core/test_ledger.py::test_reboot_or_delete_counts_towards_max_remediations_until_a_day_passes_and_the_pool_spec_changes",
+        "tests/core/test_ledger.py::test_remediation_stops_counting_towards_the_limit_once_a_day_has_passed_and_the_spec_has_changed",
     ),
     Bug(
         "b-forgotten",
         "guards/core/lease_state.py",
         "if a.open or a in counted or a.at > since or a.uid not in gone)",
         "if a.open)",
-        "tests/core/test_ledger.py::test_remediation_record_is_pruned_only_if_it_is_a_day_old_its_machine_is_gone_and_it_uses_no_budget",
+        "tests/core/test_ledger.py::test_old_remediation_record_is_dropped_from_the_lease_only_when_it_is_no_longer_needed",
     ),
     Bug(
         "p-any-boot-time",
@@ -267,7 +267,7 @@ BUGS = (
         REMEDIATION,
         "memory.down_since[machine.uid], failed, *acts)",
         "memory.down_since[machine.uid], failed)",
-        "tests/remediation/test_rungs.py::test_stuck_timer_starts_at_the_machines_most_recent_progress_failure_or_remediation",
+        "tests/remediation/test_rungs.py::test_machine_counts_as_stuck_since_it_last_made_progress_went_down_or_was_remediated",
     ),
     Bug(
         "f-no-workflow-check",
@@ -288,7 +288,7 @@ BUGS = (
         LEASE,
         "reason = self._standing(lease, holder) if holder else None",
         "reason = None",
-        F + "test_lease_is_never_taken_over_if_its_holder_is_still_running_or_cannot_be_checked",
+        F + "test_run_never_takes_over_the_lease_from_a_holder_that_may_still_be_running",
     ),
     Bug(
         "a-intent-forgotten",
@@ -351,7 +351,7 @@ BUGS = (
         PREFLIGHT,
         '[Finding("fence", holder)] if holder else []',
         "[]",
-        F + "test_lease_is_never_taken_over_if_its_holder_is_still_running_or_cannot_be_checked",
+        F + "test_run_never_takes_over_the_lease_from_a_holder_that_may_still_be_running",
     ),
     Bug(
         "n-health-check",

@@ -31,7 +31,7 @@ BUGS = (
     Bug("output-without-default", "workflows/manifests/steps.py", "/{name}\", default=default)", "/{name}\")",
         "tests/authoring/manifests/test_promises.py::test_every_step_output_parameter_has_a_default"),
     Bug("nodes-stay-packed", "guards/kube/argo/nodes.py", "or (_unpacked(packed) if packed else {})", "or {}",
-        "tests/cli/test_follow.py::test_wait_reads_result_from_compressed_nodes"),
+        "tests/cli/test_follow.py::test_submit_wait_reads_the_result_of_a_workflow_whose_status_argo_has_compressed"),
     Bug("broken-nodes-are-none", "guards/kube/argo/nodes.py", "raise Malformed(f\"status.compressedNodes", "return {}\n        raise Malformed(f\"status.compressedNodes",
         TIMELINE + "test_corrupt_compressed_nodes_field_in_the_workflow_status_raises_a_malformed_error"),
     Bug("tmp-on-a-disk", "workflows/manifests/steps.py", 'medium="Memory", ', "",

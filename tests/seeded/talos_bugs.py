@@ -73,7 +73,7 @@ BUGS = (
         "        for each in filter(is_ip, self.target.addresses):\n"
         "            tasks.append(asyncio.create_task(self._at(each, until)))\n"
         "            await asyncio.wait(tasks)\n",
-        STRANGERS + "slow_foreign_server_does_not_use_up_the_timeout_for_other_addresses",
+        STRANGERS + "machine_is_reached_at_its_second_address_if_a_server_at_the_first_address_hangs",
     ),
     Bug(
         "t-stranger-is-a-silence",

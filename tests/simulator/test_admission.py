@@ -44,7 +44,7 @@ def test_machine_deployments_observed_generation_lags_while_the_admission_policy
     [({}, ["w-1"]), ({"floor": 0}, ["w-1"]), ({"floor": 3}, []), ({"generation": 9}, []), ({"uid": "other"}, []),
      ({"revokedAt": "2026-01-05T00:00:00Z"}, [])],
 )  # fmt: skip
-def test_worker_permit_allows_one_removal_and_none_if_it_is_revoked_or_does_not_match_the_machine_set(
+def test_worker_permit_allows_one_removal_unless_it_is_revoked_or_does_not_match_the_machine_set(
     world, changes, expected
 ):
     permit_worker(world, **changes)
@@ -60,7 +60,7 @@ def test_gate_override_allows_removals_only_for_the_machine_pool_or_cluster_that
 
 
 @pytest.mark.parametrize(("nudged", "within"), [(True, 10), (False, 600)])
-def test_backed_off_controller_uses_a_new_permit_only_after_a_watch_event_or_its_periodic_resync(world, nudged, within):
+def test_controller_in_back_off_does_not_use_a_new_permit_until_a_watch_event_or_resync_wakes_it(world, nudged, within):
     world.advance(1800)
     permit_worker(world)
     assert removed(world, 300) == []
@@ -86,16 +86,14 @@ def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(wo
         (lambda world: world.change("w", deletion_order="Newest"), "w-3"),
     ],
 )
-def test_first_worker_to_be_deleted_depends_on_readiness_delete_machine_annotation_and_delete_policy(
-    world, prepare, victim
-):
+def test_simulator_picks_the_worker_to_delete_by_readiness_annotation_and_delete_policy(world, prepare, victim):
     prepare(world)
     world.advance(60)
     permit_worker(world)
     assert removed(world) == [victim]
 
 
-def test_scale_down_during_a_rollout_needs_a_permit_for_two_workers_before_any_is_removed(world):
+def test_scale_down_during_a_rollout_removes_no_worker_until_the_permit_allows_two_removals(world):
     world.change("w", replicas=2)
     permit_worker(world)
     assert removed(world) == []

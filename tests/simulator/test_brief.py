@@ -21,7 +21,7 @@ def test_demo_scenario_never_has_two_machines_down() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_brief_output_fits_35_lines_and_the_screen_width(name: str) -> None:
+def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(name: str) -> None:
     lines = text(played(name)).splitlines()
     assert len(lines) <= 35
     assert [line for line in lines if len(line) > WIDTH and not line.startswith("    kubectl ")] == []

@@ -40,7 +40,7 @@ def test_machine_clock_step_shifts_boot_time_but_not_uptime(simulation: Simulati
     assert (after.boot_time - before.boot_time, after.up_for) == (60, before.up_for)
 
 
-def test_machine_status_fields_can_be_dropped_and_restored(simulation: Simulation) -> None:
+def test_simulator_can_drop_and_restore_fields_of_a_machines_status(simulation: Simulation) -> None:
     record, whole = faults.named(simulation, FIRST), simulation.get(MACHINE, NAMESPACE, FIRST)["status"]
     for missing, gone in (("Ready", "Unknown"), (gaps.CONDITIONS, "Unknown"), (gaps.ADDRESSES, "True")):
         gaps.lose(simulation, record, missing)

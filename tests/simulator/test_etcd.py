@@ -236,7 +236,7 @@ def test_deleted_machine_leaves_a_stale_etcd_member_until_the_provider_removes_i
     assert (recording.down, recording.counts[-1]) == (1, (0, 0, 3))
 
 
-def test_provider_removes_no_stale_etcd_member_until_every_machine_has_a_node() -> None:
+def test_provider_keeps_a_stale_etcd_member_while_any_machine_still_lacks_a_node() -> None:
     """Machine 4 has not booted when machine 2 is deleted, so the stale member stays and 4 cannot join."""
     simulation, _ = lab()
     simulation.plan(f"{CP}-4", boot=100)
@@ -278,7 +278,7 @@ def test_member_that_left_etcd_blocks_rollout_until_its_machine_reboots() -> Non
     assert not simulation.etcd_quorum_lost
 
 
-def test_member_that_left_etcd_blocks_rollout_until_its_machine_is_deleted() -> None:
+def test_simulated_rollout_finishes_with_quorum_once_a_machine_that_left_etcd_is_deleted() -> None:
     simulation, _ = lab()
     etcd_faults.leave_etcd(simulation, f"{CP}-1")
     simulation.change(CP, config="2")

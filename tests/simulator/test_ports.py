@@ -60,7 +60,7 @@ def test_permission_with_resource_name_applies_only_to_that_name() -> None:
         simulation.get(LEASE, NAMESPACE, "capi-rollout-other")
 
 
-def test_discovery_finds_the_served_infrastructure_kind_and_raises_for_another() -> None:
+def test_simulated_api_discovery_finds_a_served_kind_and_raises_for_a_kind_that_is_not_served() -> None:
     simulation = Simulation()
     assert simulation.discovered(INFRASTRUCTURE, "MetalMachine") == METAL_MACHINE
     with pytest.raises(NotServed):
@@ -119,7 +119,7 @@ def test_simulator_wait_returns_early_only_when_a_watched_kind_changes() -> None
     assert (simulation.now() - began).total_seconds() < 40
 
 
-def test_management_cluster_outage_fails_all_requests_and_all_watches_report_a_change_when_it_ends() -> None:
+def test_requests_fail_during_a_management_cluster_outage_and_watches_fire_when_it_ends() -> None:
     simulation = Simulation(timings=LAB)
     simulation.watch([MACHINE, MACHINE_DEPLOYMENT], NAMESPACE, CLUSTER_LABEL)
     faults.cut_management(simulation, 100)
@@ -151,7 +151,7 @@ def test_dead_node_makes_the_machines_ready_condition_unknown_in_v1beta2_but_lea
     assert old["Ready"] == "True"
 
 
-def test_workload_outage_fails_connection_probe_after_50s_and_sets_machine_ready_unknown_after_5m() -> None:
+def test_simulated_workload_outage_shows_on_the_cluster_after_50s_and_on_its_machines_after_5m() -> None:
     simulation = Simulation(timings=LAB)
     faults.cut_workload(simulation)
     probe = {}

@@ -180,7 +180,7 @@ def test_power_loss_during_reboot_keeps_machine_down_until_recovery(
         (None, None, True),
     ],
 )
-def test_each_simulated_reboot_fault_raises_the_expected_error_and_reboots_only_when_expected(
+def test_each_injected_reboot_fault_has_the_expected_error_and_effect_on_the_machine(
     simulation: Simulation, talos: SimulatedTalos, fault: RebootFault, error: type[Exception] | None, happens: bool
 ) -> None:
     faults.reboot_fault(simulation, OLD, fault)

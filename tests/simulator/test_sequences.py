@@ -53,11 +53,11 @@ def test_control_plane_with_fast_nodes_has_at_most_one_machine_not_ready() -> No
     assert pairs == [(0, 0), *[(1, 0), (1, 1), (0, 0), (0, 1), (0, 0)] * 3]
 
 
-def test_control_plane_rollout_has_two_machines_not_ready_at_once_if_nodes_become_ready_late() -> None:
+def test_simulated_provider_has_two_control_plane_machines_down_at_once_if_nodes_become_ready_slowly() -> None:
     assert max(control_plane_roll(6)) == (1, 2)
 
 
-def test_control_plane_with_very_late_nodes_has_all_three_machines_not_ready() -> None:
+def test_all_three_control_plane_machines_are_not_ready_at_once_if_new_nodes_are_slow_to_become_ready() -> None:
     pairs = control_plane_roll(30)
     assert pairs.index((1, 1)) < pairs.index((1, 2)) < pairs.index((0, 2)) < pairs.index((1, 3))
 

@@ -37,7 +37,7 @@ def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_n
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_every_remediation_rule_without_a_rehearse_scenario_is_mentioned_in_a_test_file(rule: str) -> None:
+def test_every_remediation_rule_that_rehearse_cannot_simulate_is_mentioned_in_a_test_file(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 

@@ -19,7 +19,7 @@ def test_event_storm_without_progress_causes_at_most_15_requests_a_minute() -> N
 
 
 @pytest.mark.thorough
-def test_flood_of_watch_events_may_raise_the_polling_rate_while_the_rollout_makes_progress() -> None:
+def test_step_polls_more_often_in_a_flood_of_watch_events_while_the_rollout_makes_progress() -> None:
     code, lists = lists_in_a_storm("healthy")
     assert code is Exit.DONE
     assert busiest(lists) > ALLOWED

@@ -64,7 +64,7 @@ def test_machine_addresses_are_the_same_in_both_api_versions(simulation: Simulat
     assert hostnames == [{"type": "Hostname", "address": ALL[0]}]
 
 
-def test_talos_api_of_a_new_machine_first_has_an_untrusted_certificate_then_reports_booting_and_running(
+def test_talos_api_of_a_new_machine_goes_from_an_untrusted_certificate_to_booting_to_running(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
     """A machine reports "running" only after its boot, and has an address only once its infrastructure is ready."""

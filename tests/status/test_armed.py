@@ -55,7 +55,7 @@ def test_watch_with_the_arm_brake_flag_pauses_only_pools_whose_rollout_exceeds_t
     assert paused(polled(snapshot(*machines), budgetScope=budget_scope)) == expected
 
 
-def test_arm_brake_flag_pauses_a_control_plane_with_two_machines_down_even_if_the_budget_allows_two() -> None:
+def test_arm_brake_pauses_when_two_control_plane_machines_are_down_despite_a_larger_cluster_budget() -> None:
     seen = snapshot(*CP_VIOLATED, old("w-1"), old("w-2"), old("w-3"))
     assert paused(polled(seen, budgetScope="cluster", maxConcurrentUnavailable=2)) == [CP]
 
@@ -99,7 +99,9 @@ def test_automatic_brake_pauses_nothing_if_machine_status_is_stale_or_the_cluste
         (Gate(overrides=(Override("MachineDeployment", WORKERS, "jo", "repair"),)), [WORKERS]),
     ],
 )
-def test_automatic_brake_does_not_pause_pools_that_the_gate_already_holds(gate: Gate, expected: list[str]) -> None:
+def test_arm_brake_does_not_pause_a_pool_whose_rollout_is_already_blocked_by_the_gate(
+    gate: Gate, expected: list[str]
+) -> None:
     seen = replace(snapshot(*CP_VIOLATED, *WORKERS_VIOLATED), gate=gate)
     assert paused(polled(seen, enforce=True)) == expected
 

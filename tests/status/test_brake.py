@@ -80,7 +80,7 @@ def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(ro
     assert unbraked(poller(rolling).poll()) == ()
 
 
-def test_brake_command_also_halts_a_manually_paused_deployment_and_release_keeps_the_manual_pause(
+def test_manual_pause_of_a_machine_deployment_survives_the_brake_and_release_commands(
     rolling: Person,
 ) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
@@ -91,7 +91,7 @@ def test_brake_command_also_halts_a_manually_paused_deployment_and_release_keeps
     assert pauses(rolling) == [pause.Pause(MACHINE_DEPLOYMENT, WORKERS, "")]
 
 
-def test_suggested_pause_command_targets_the_machine_sets_if_a_paused_deployment_lacks_a_machine(
+def test_pausing_the_machine_sets_is_suggested_if_an_already_paused_deployment_is_missing_a_machine(
     rolling: Person,
 ) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
@@ -232,7 +232,7 @@ def test_release_removes_brake_annotations_written_by_an_earlier_version(rolling
         pytest.param("MachineSet", "true", "jo", [], "", id="marker inherited from the deployment"),
     ],
 )
-def test_pause_owner_is_derived_from_annotations_and_field_managers(
+def test_annotations_and_field_managers_show_whether_the_brake_command_paused_an_object(
     kind: str, value: str | None, marker: str | None, managers: list[str], by: str
 ) -> None:
     def entry(manager: str, key: str) -> Object:

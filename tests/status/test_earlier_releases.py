@@ -50,7 +50,7 @@ def test_commands_in_legacy_failure_message_are_parsed_into_a_field(release: str
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_commands_in_legacy_lease_outcome_are_parsed_into_a_field(release: str) -> None:
+def test_suggested_pause_commands_are_recovered_from_a_lease_written_by_an_earlier_release(release: str) -> None:
     last = lease_state_of(recorded(release, "second-failure")["lease"]).outcome
     assert last is not None
     assert (last.exit, last.commands) == (3, PAUSE)
@@ -70,7 +70,7 @@ def test_report_gives_no_count_of_replaced_machines_for_an_old_workflow_that_sto
 
 
 @pytest.mark.parametrize("newer_template", [False, True])
-def test_report_corrects_the_count_of_replaced_machines_if_an_earlier_release_missed_one(
+def test_report_counts_a_replaced_machine_that_an_older_version_of_this_tool_failed_to_count(
     newer_template: bool,
 ) -> None:
     """With a newer WorkflowTemplate and an older image, the `events` output is present but has its empty default."""
@@ -92,7 +92,7 @@ def test_report_lists_replaced_machines_and_api_outages_from_a_log_written_by_an
     assert [mark.rule for mark in found.marks] == ["G4"] * 4
 
 
-def test_report_names_the_violated_rule_for_a_failed_run_recorded_by_an_earlier_release() -> None:
+def test_report_names_the_violated_rule_of_a_run_that_failed_under_an_older_version_of_this_tool() -> None:
     found = report(recorded("86dd1b7", "second-failure")["workflow"])
     assert [slot.spans[-1].state for slot in found.slots] == [State.STARTING, State.DOWN]
     assert [(mark.rule, mark.grave, "kubectl" in mark.what) for mark in found.marks] == [("G2", True, False)]
@@ -136,7 +136,7 @@ def test_report_pairs_each_new_machine_with_the_one_it_replaced_in_a_log_from_an
     ]
 
 
-def test_old_run_log_is_parsed_so_that_a_new_machine_replaces_the_machine_that_is_already_gone() -> None:
+def test_legacy_log_parser_pairs_a_new_machine_with_the_old_machine_that_has_already_disappeared() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
@@ -147,12 +147,12 @@ def test_report_does_not_mistake_an_old_machine_that_goes_down_for_a_new_machine
     assert found[0][-1] == ("w-1", State.ABSENT, 58)
 
 
-def test_legacy_timeline_shows_a_new_machine_that_fails_after_being_ready_as_down_not_starting() -> None:
+def test_parser_of_old_run_logs_reports_a_new_machine_as_down_if_it_fails_after_being_ready() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, down="w-4"), counted(2, 3), counted(3, 2, down="w-4"))
     assert [state for _, state, _ in found[0]] == [State.DELETING, State.STARTING, State.READY, State.DOWN]
 
 
-def test_machines_hidden_by_an_outage_in_a_legacy_log_are_shown_as_unseen_and_not_as_down() -> None:
+def test_machines_do_not_count_as_down_during_an_api_outage_in_the_log_of_an_earlier_release() -> None:
     unseen = Line(at=NOON, step="workers", text="  workers: cannot be seen, not counted as down: w-1, w-2 [G4]")
     lines = [counted(0, 3, down="w-1, w-2"), unseen, counted(1, 3, down="w-2"), counted(2, 3)]
     places = slots(lines, NOON + timedelta(hours=1))
@@ -160,7 +160,7 @@ def test_machines_hidden_by_an_outage_in_a_legacy_log_are_shown_as_unseen_and_no
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_parser_of_old_run_logs_keeps_a_machines_state_if_a_truncated_log_line_omits_that_machine() -> None:
+def test_parser_of_old_run_logs_keeps_the_state_of_a_machine_that_a_shortened_list_omits() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 
@@ -188,7 +188,7 @@ def test_reason_for_a_slow_machine_deletion_is_extracted_from_a_legacy_timeline_
     ]  # fmt: skip
 
 
-def test_report_pairs_no_new_machine_with_a_deleted_one_if_log_lines_between_them_are_missing() -> None:
+def test_report_does_not_guess_which_machine_replaced_which_across_a_gap_in_the_log() -> None:
     cut = Line(at=None, step="workers", text="… lines left out: 9 …")
     found = told(counted(1, 2, "w-1"), cut, counted(30, 2, "w-3"), counted(31, 2), counted(32, 2, down="w-6"))
     assert [place[-1][:2] for place in found] == [("w-1", State.UNSEEN), ("w-6", State.STARTING)]

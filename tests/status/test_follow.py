@@ -104,7 +104,7 @@ def test_cli_throttles_polling_after_too_many_api_requests_until_the_rollout_mak
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
-def test_following_a_cluster_without_an_active_run_announces_once_that_it_waits_for_the_next_run(
+def test_follow_mode_prints_one_notice_that_it_is_waiting_for_a_run_if_none_is_active(
     workflow: dict[str, object], notices: int
 ) -> None:
     simulation = world("converged")

@@ -80,7 +80,7 @@ def rolled(tmp_path_factory: pytest.TempPathFactory) -> Workflow:
 
 
 @pytest.mark.thorough
-def test_machine_replaced_before_the_first_poll_is_counted_in_the_report_the_run_list_and_the_metric(
+def test_count_of_replaced_machines_includes_one_that_was_replaced_before_the_runs_first_poll(
     tmp_path: Path,
 ) -> None:
     simulation = finish(rolling(), tmp_path, queued=150)
@@ -181,17 +181,17 @@ def test_report_treats_a_new_machine_as_the_replacement_of_a_deleted_one_only_wi
     assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
 
 
-def test_new_and_deleting_machine_are_not_paired_as_a_replacement_if_both_appear_at_the_first_poll() -> None:
+def test_report_does_not_assume_that_a_machine_seen_at_the_first_poll_replaces_a_deleting_one() -> None:
     found = paired(Started(after(0)), change(0, "a-2", State.DELETING), change(0, "a-4", State.STARTING))
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_report_shows_deleting_machines_as_gone_and_down_machines_as_ready_after_a_step_restarts() -> None:
+def test_report_assumes_after_a_step_restart_that_earlier_deletions_and_machine_outages_have_ended() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 
 
-def test_machine_deleted_before_a_gap_in_the_event_log_is_not_matched_to_a_replacement_after_it() -> None:
+def test_report_does_not_pair_a_deleted_machine_with_a_new_one_across_a_gap_in_the_event_log() -> None:
     gap = Dropped(after(5), "machine", 30)
     found = paired(
         change(0, "a-1", State.ABSENT), gap, change(8, "a-9", State.ABSENT), change(9, "a-19", State.STARTING)

@@ -89,7 +89,7 @@ FOUR = (pool(WORKERS, replicas=4),)
     [seen(snapshot(*NEW, old("w-7"), pools=FOUR)), seen(snapshot(*NEW), minutes=-15), seen(snapshot())],
     ids=["goes on", "was somebody else's", "nothing was replaced"],
 )
-def test_stored_time_estimates_are_not_overwritten_unless_this_run_completed_a_rollout(poll: Poll) -> None:
+def test_stored_time_estimates_are_kept_if_this_run_did_not_complete_a_rollout(poll: Poll) -> None:
     assert learnt(BEFORE, poll) == BEFORE
 
 
@@ -161,7 +161,7 @@ def test_time_left_is_none_while_a_machine_is_stalled() -> None:
         (29, None, Delay.NONE), (29, 10, Delay.SLOW),
     ],
 )  # fmt: skip
-def test_machine_is_slow_beyond_twice_usual_time_and_stalled_beyond_stuck_after(
+def test_machine_counts_as_slow_after_twice_the_usual_time_and_as_stalled_after_30_minutes(
     minutes: int, usual: int | None, expected: Delay
 ) -> None:
     one = starting("w-1", after(-60 * minutes))

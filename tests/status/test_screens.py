@@ -149,7 +149,7 @@ def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
     assert insight.commands == (f"kubectl -n default describe machinedeployment {WORKERS}",)
 
 
-def test_explain_does_not_say_that_the_provider_waits_for_etcd_while_a_control_plane_machine_is_missing() -> None:
+def test_explain_omits_the_unhealthy_etcd_warning_while_a_control_plane_machine_is_missing() -> None:
     now = held_up(300)
     short = replace(now.poll.snapshot, machines=now.poll.snapshot.machines[1:])
     assert "Its provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]

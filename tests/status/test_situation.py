@@ -20,7 +20,7 @@ from workflows.live.situation import Reader
 from workflows.status.explain import explanation
 
 
-def test_cli_uses_a_runs_own_parameters_and_takes_those_that_are_empty_from_the_config_file() -> None:
+def test_cli_fills_in_the_empty_parameters_of_a_run_from_the_config_file() -> None:
     """The CLI matches the workflow steps, which use the config file's value for an empty run parameter."""
     simulation = world("healthy")
     put(simulation, run("Running", stuckAfter="7m", workersTimeout=""))
@@ -100,7 +100,7 @@ def test_two_starting_machines_violate_the_budget_in_a_rollout_but_not_in_a_scal
     assert breached_after(0)
 
 
-def test_unreachable_workload_cluster_is_explained_as_g4_outage() -> None:
+def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_unreachable() -> None:
     simulation = world("converged")
     faults.cut_workload(simulation)
     simulation.advance(90)

@@ -142,7 +142,7 @@ def test_resync_creates_a_workflow_for_a_control_plane_generation_that_has_had_n
     ]
 
 
-def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Resync) -> None:
+def test_backstop_starts_no_run_if_the_control_plane_generation_already_has_one(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     api.replies["GET", f"{WORKFLOWS}/capi-cp-2b1c5f0e-g7"] = (200, workflow("capi-cp-2b1c5f0e-g7"))
 
@@ -152,7 +152,7 @@ def test_existing_workflow_is_not_created_again(api: FakeApi, poll: Resync) -> N
     assert says(ending.sentence, "default/cp", "already has run")
 
 
-def test_backstop_succeeds_if_the_sensor_has_just_created_the_same_workflow(api: FakeApi, poll: Resync) -> None:
+def test_periodic_resync_succeeds_if_the_sensor_has_just_created_the_same_workflow(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     api.replies["POST", WORKFLOWS] = status(409, "already exists", reason="AlreadyExists")
 
@@ -172,7 +172,7 @@ LEFT = {
 
 
 @pytest.mark.parametrize("case", LEFT)
-def test_no_run_is_started_for_a_control_plane_that_is_deleting_or_unlabelled_or_last_changed_long_ago(
+def test_backstop_starts_no_run_for_a_deleting_unlabelled_or_long_unchanged_control_plane(
     case: str, api: FakeApi, poll: Resync
 ) -> None:
     serve(api, LEFT[case])
@@ -199,7 +199,7 @@ def test_periodic_resync_starts_no_run_and_suggests_submit_if_the_time_of_the_sp
     assert ending.sentence.endswith("next: capi-rollout submit --cluster homelab --cluster-namespace default")
 
 
-def test_namespace_without_control_planes_is_reported_and_succeeds(api: FakeApi, poll: Resync) -> None:
+def test_backstop_succeeds_and_reports_it_if_a_namespace_has_no_control_plane(api: FakeApi, poll: Resync) -> None:
     serve(api)
 
     ending = poll()
@@ -234,7 +234,7 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("case", FAILURES)
-def test_backstop_exits_with_the_code_of_the_api_error_and_names_the_affected_control_plane(
+def test_api_error_fails_the_periodic_resync_with_a_message_that_names_the_affected_control_plane(
     case: str, api: FakeApi, poll: Resync
 ) -> None:
     verb, path, answer, code = FAILURES[case]
@@ -262,7 +262,9 @@ def test_backstop_subprocess_starts_a_run_and_exits_0(api: FakeApi, tmp_path: Pa
     assert len(api.posts()) == 1
 
 
-def test_cluster_name_of_kubeadm_control_plane_comes_from_owner_reference(api: FakeApi, poll: Resync) -> None:
+def test_resync_takes_the_cluster_name_from_the_owner_reference_of_a_kubeadm_control_plane(
+    api: FakeApi, poll: Resync
+) -> None:
     version = {"apiVersion": "controlplane.cluster.x-k8s.io/v1beta2"}
     owned = control_plane("cp", labels={}, ownerReferences=[{"kind": "Cluster", "name": "edge"}])
     found = {"kind": "KubeadmControlPlaneList", "metadata": {"resourceVersion": "10"}}

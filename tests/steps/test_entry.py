@@ -131,7 +131,7 @@ def test_argo_outputs_are_written_only_inside_a_workflow_pod(monkeypatch: pytest
     assert entry._journal()._outputs is not None
 
 
-def test_client_gets_the_given_kubeconfig_context_and_stop_event(
+def test_step_creates_its_api_client_with_the_given_kubeconfig_file_and_context(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("guards.start.connect", lambda *named: named)
@@ -169,7 +169,7 @@ def test_only_a_step_that_may_remediate_gets_a_talos_client(
     assert found.talos == (("/var/run/capi-rollout/talos/default.homelab", stop) if talks else None)
 
 
-def test_step_gets_a_notification_receiver_only_if_the_notify_parameters_are_set(
+def test_step_has_notifications_enabled_only_if_the_notify_parameters_are_set(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     stop, given = threading.Event(), {"notify": "ntfy", "notifySecret": "phone", "workflowNamespace": "argo"}

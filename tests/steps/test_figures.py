@@ -13,7 +13,7 @@ from tests.remediation.bench import Bench
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("scenario", "replaced", "down"), [("healthy", 3, 1), ("second-failure", 0, 2)])
-def test_report_step_outputs_the_counts_of_replaced_machines_machines_down_and_remediations(
+def test_report_step_outputs_how_many_machines_were_replaced_down_and_remediated(
     scenario: str, replaced: int, down: int, tmp_path: Path
 ) -> None:
     world = Bench(simulation=Simulation(seed=7), parameters={"maxRemediations": "0"})

@@ -28,7 +28,7 @@ def test_flag_beats_file_beats_environment_beats_default(tmp_path: Path) -> None
     assert read_command(["workers", "--cluster-name=x"], {}).parameters.poll_interval.total_seconds() == 30
 
 
-def test_abbreviated_flag_is_rejected() -> None:
+def test_abbreviated_flag_raises_an_unrecognized_argument_error() -> None:
     """Reject abbreviated flags, because a later release may add a second flag with the same prefix."""
     with pytest.raises(BadInput, match="unrecognized arguments: --cluster-na=x"):
         read_command(["workers", "--cluster-name=x", "--cluster-na=x"], {})
@@ -81,7 +81,7 @@ def test_required_conditions_default_to_empty() -> None:
     assert read_parameters({"clusterName": "x"}).required_conditions == ()
 
 
-def test_grace_period_for_overlapping_control_plane_replacements_may_be_zero() -> None:
+def test_handover_grace_parameter_accepts_a_duration_of_zero() -> None:
     assert read_parameters({"clusterName": "x", "handoverGrace": "0s"}).handover_grace.total_seconds() == 0
 
 
@@ -103,7 +103,7 @@ def test_unknown_parameter_exits_78() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "{", "{}", "[1]", '[{"name":"a"}]', '[{"name":"a","value":1}]'])
-def test_malformed_parameter_file_is_rejected(tmp_path: Path, text: str) -> None:
+def test_malformed_parameter_file_raises_an_error_that_names_the_file(tmp_path: Path, text: str) -> None:
     (tmp_path / "p.json").write_text(text)
     with pytest.raises(BadInput, match=r"p\.json"):
         read_command(["workers", str(tmp_path / "p.json")], {})

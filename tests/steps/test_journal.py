@@ -20,7 +20,7 @@ def pod(tmp_path: Path) -> tuple[Journal, io.StringIO]:
     return Journal(out, outputs=tmp_path / "outputs", **files), out
 
 
-def test_line_is_logged_only_when_it_changed_since_last_poll() -> None:
+def test_log_line_is_not_repeated_if_the_previous_poll_produced_the_same_line() -> None:
     out = io.StringIO()
     journal = Journal(out)
     journal.say(NOW, "a", "b")

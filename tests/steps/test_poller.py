@@ -60,7 +60,7 @@ def poller(world: Any) -> tuple[Poller, StringIO]:
     return Poller(world, world, Journal(out)), out
 
 
-def test_wait_without_changes_lasts_the_whole_period() -> None:
+def test_poller_waits_for_the_full_poll_interval_if_no_object_changes() -> None:
     world = Counting(owes=4)
     assert poller(world)[0].wait(timedelta(seconds=10)) is False
     assert world.waits == [4, 6]
@@ -92,7 +92,7 @@ def test_watch_events_that_arrive_during_a_rate_limit_delay_are_combined_into_on
     assert world.looks == [{MACHINE, CLUSTER}]
 
 
-def test_poller_skips_a_poll_if_the_rate_limit_would_delay_it_beyond_the_requested_wait_time() -> None:
+def test_poller_ignores_a_watch_event_and_sleeps_the_full_period_while_it_is_rate_limited() -> None:
     world = Counting({1: MACHINE}, owes=60)
     assert poller(world)[0].wait(timedelta(seconds=10)) is False
     assert world.second == 10
@@ -143,7 +143,7 @@ def test_api_outage_fails_the_step_after_15_minutes_not_counting_an_earlier_outa
         ([Malformed("odd"), Unreachable("refused")], Exit.UNREACHABLE),
     ],
 )
-def test_step_exits_with_a_retryable_code_after_a_long_outage_if_the_api_was_unreachable_at_any_point(
+def test_step_that_gives_up_on_api_errors_exits_as_unreachable_if_any_of_them_was_a_connection_error(
     errors: list[KubeError], code: Exit
 ) -> None:
     world = Counting()

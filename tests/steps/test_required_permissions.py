@@ -44,14 +44,14 @@ def test_remediating_step_checks_the_permissions_it_needs_at_startup(right: str,
     assert (right in ending.sentence) is (code is Exit.FORBIDDEN)
 
 
-def test_step_run_outside_an_argo_workflow_needs_no_permission_to_write_leases() -> None:
+def test_step_needs_no_permission_to_write_leases_when_it_runs_outside_an_argo_workflow() -> None:
     simulation = Simulation()
     simulation.revoked |= {("create", "leases"), ("update", "leases")}
     assert Run(simulation).step("workers", scope="workers").exit is Exit.DONE
 
 
 @pytest.mark.parametrize(("scope", "code"), [("all", Exit.DONE), ("workers", Exit.REFUSED)])
-def test_workers_step_on_a_cluster_without_workers_succeeds_with_scope_all_but_fails_with_scope_workers(
+def test_cluster_without_workers_fails_the_workers_step_only_if_the_run_is_for_workers_alone(
     scope: str, code: Exit
 ) -> None:
     simulation = Simulation()
@@ -72,7 +72,7 @@ def test_preflight_refuses_while_another_run_holds_the_lease() -> None:
     assert "[fence]" in ending.sentence
 
 
-def test_preflight_outside_a_workflow_skips_the_check_for_a_newer_run() -> None:
+def test_preflight_started_from_a_shell_does_not_look_for_a_newer_run() -> None:
     """A step started from a shell has no Workflow namespace in which to search for a newer run."""
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version="v1.35.1")
@@ -93,7 +93,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_missing_rbac_permission_makes_only_the_preflight_step_output_a_decision_to_refuse_the_run() -> None:
+def test_missing_rbac_permission_sets_the_decision_output_to_refused_in_preflight_but_not_later_steps() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED
@@ -108,7 +108,7 @@ def test_missing_rbac_permission_makes_only_the_preflight_step_output_a_decision
         (3600, True, Exit.TIMED_OUT, Decision.REFUSED),
     ],
 )
-def test_after_an_outage_preflight_waits_for_the_machines_status_to_update_before_it_refuses_the_run(
+def test_preflight_waits_for_fresh_machine_status_after_a_workload_api_outage(
     held_back: float, cut_again: bool, code: Exit, decision: Decision
 ) -> None:
     """After a workload API outage, Cluster API updates the Machines' status one by one, so

@@ -46,6 +46,6 @@ BAD_VALUES = [
     ["{", "[]", '{"lab/homelab": 3}', '{"": {"workersTimeout": null}}', *BAD_YAML]
     + [f"defaults:\n  {value}\n" for value in BAD_VALUES],
 )
-def test_malformed_site_values_parameter_raises_a_bad_input_error_that_names_it(text: str) -> None:
+def test_malformed_parameter_with_the_config_file_values_raises_an_error_that_names_the_parameter(text: str) -> None:
     with pytest.raises(BadInput, match="siteValues: "):
         read_parameters({"clusterName": "homelab", "siteValues": text})

@@ -72,7 +72,7 @@ def test_preflight_does_not_require_rbac_permissions_on_infrastructure_machines(
     assert ending.exit is not Exit.FORBIDDEN
 
 
-def test_workers_scope_needs_no_control_plane_permissions() -> None:
+def test_workers_only_run_needs_no_rbac_permissions_for_the_control_plane() -> None:
     simulation = Simulation()
     simulation.revoked |= {(verb, kind) for verb in ("get", "list", "watch")
                            for kind in ("taloscontrolplanes", "talosconfigs", "metalmachines")}  # fmt: skip
@@ -118,7 +118,7 @@ def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
 
 
 @pytest.mark.parametrize(("away", "code"), [(0, Exit.CONTRACT), (60, Exit.UNREACHABLE)])
-def test_step_exits_78_if_an_object_stays_malformed_unless_the_api_server_also_becomes_unreachable(
+def test_malformed_object_makes_the_step_exit_78_but_an_api_server_outage_takes_precedence(
     away: int, code: Exit
 ) -> None:
     simulation = rolling()
@@ -153,7 +153,7 @@ class Restored(Simulation):
             raise WentBack("list machines: stale list, for 300s: was etcd restored from a backup? Next: compare")
 
 
-def test_step_exits_as_refused_if_the_api_serves_older_data_after_an_etcd_restore() -> None:
+def test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_restore() -> None:
     simulation = Restored()
     simulation.change("homelab-workers", version="v1.35.1")
     ending = Run(simulation).step("workers", scope="workers")
@@ -188,7 +188,7 @@ class OneWorkflow(Simulation):
 
 @pytest.mark.parametrize(("exists", "asked", "decision"), [(True, "1", "superseded"), (False, "1", "roll"),
                                                            (True, "2", "roll"), (True, "", "roll")])  # fmt: skip
-def test_run_is_superseded_only_if_a_run_exists_for_a_newer_control_plane_generation(
+def test_preflight_ends_a_run_as_superseded_only_if_a_newer_control_plane_change_has_its_own_run(
     exists: bool, asked: str, decision: str
 ) -> None:
     simulation = OneWorkflow()
@@ -201,7 +201,7 @@ def test_run_is_superseded_only_if_a_run_exists_for_a_newer_control_plane_genera
     assert ending.decision == decision
 
 
-def test_run_proceeds_if_the_run_for_a_newer_control_plane_generation_has_already_failed() -> None:
+def test_older_run_performs_the_rollout_if_the_newer_run_has_already_failed() -> None:
     """The run for the newer control-plane generation has already failed, so the older run must perform the rollout."""
     simulation = OneWorkflow()
     simulation.change("homelab-cp", version="v1.35.1")

@@ -13,7 +13,7 @@ from tests.core.builders import NOON
 
 
 @pytest.mark.parametrize(("left", "suspend"), [(None, "indefinite"), (timedelta(days=7, seconds=0.2), "604801s")])
-def test_suspend_outputs_have_a_duration_rounded_up_to_seconds_and_no_argo_template_tags(
+def test_step_outputs_the_suspend_duration_rounded_up_to_whole_seconds(
     tmp_path: Path, left: timedelta | None, suspend: str
 ) -> None:
     wait = Wait("approval", "seen {{{workflow.uid}}}", key="spec:workers")

@@ -27,7 +27,7 @@ def test_cut_limits_bytes_without_splitting_a_character(text: str, kept: str) ->
     ("text", "seconds"),
     [("1h2m3s", 3723), ("90m", 5400), ("45s", 45), ("0s", 0), ("2h", 7200), ("1.5h", 5400), ("1.1h0.5m", 3990)],
 )
-def test_duration_with_units_is_parsed(text: str, seconds: int) -> None:
+def test_duration_text_such_as_1h2m3s_is_converted_to_the_right_number_of_seconds(text: str, seconds: int) -> None:
     assert parse_duration(text) == timedelta(seconds=seconds)
 
 

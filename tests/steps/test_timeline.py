@@ -72,7 +72,7 @@ def test_very_long_timeline_keeps_first_and_last_lines() -> None:
     assert len(timeline._first) + len(timeline._last) < 2_000, "what is left out is forgotten"
 
 
-def test_line_larger_than_the_limit_is_truncated() -> None:
+def test_log_line_that_exceeds_the_size_limit_of_the_timeline_is_truncated() -> None:
     found = told(1_000, ["first", "x" * 10_000, "é" * 10_000, "last"])
 
     assert len("\n".join(found).encode()) <= 1_000
@@ -94,7 +94,9 @@ def journal(tmp_path: Path) -> Journal:
     return Journal(io.StringIO(), outputs=tmp_path)
 
 
-def test_timeline_output_is_the_log_with_dates(journal: Journal, tmp_path: Path) -> None:
+def test_timeline_output_parameter_contains_the_steps_log_lines_with_date_and_time(
+    journal: Journal, tmp_path: Path
+) -> None:
     journal.say(NOW, "one is down", "two are old")
     journal.say(NOW + timedelta(hours=1), "one is down")
     journal.line(NOW + timedelta(hours=1), "cp-2\x1b[31m is back\nreally")
@@ -131,7 +133,7 @@ class Broken(io.StringIO):
         raise OSError(text)
 
 
-def test_timeline_keeps_lines_when_stdout_fails(tmp_path: Path) -> None:
+def test_log_lines_are_still_saved_to_the_timeline_output_if_writing_to_stdout_fails(tmp_path: Path) -> None:
     journal = Journal(Broken(), outputs=tmp_path)
     journal.line(NOW, "one is down")
     journal.end(NOW, Result(Exit.INTERRUPTED, "interrupted"))

@@ -17,7 +17,9 @@ UP_FOR = timedelta(hours=1)
 MEMBERS = tuple(Member(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)
 
 
-def test_machines_report_identity_and_control_plane_machines_also_etcd(lab: Lab) -> None:
+def test_talos_query_returns_the_identity_of_all_machines_and_the_etcd_status_of_control_plane_machines(
+    lab: Lab,
+) -> None:
     lab.machine("cp-1", "127.0.0.1")
     lab.machine("cp-2", "127.0.0.2", member=0xC2)
     worker = lab.machine("worker-1", "127.0.0.3")
@@ -36,7 +38,7 @@ def test_machines_report_identity_and_control_plane_machines_also_etcd(lab: Lab)
     assert [name for name, _ in worker.seen] == ["Hostname", "Version", "SystemStat", "Get"], "no etcd on a worker"
 
 
-def test_etcd_member_list_is_requested_from_the_queried_member_itself_with_query_local(lab: Lab) -> None:
+def test_etcd_member_list_request_asks_for_the_machines_own_local_view(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     lab.client().ask([target("cp-1", "127.0.0.1")])
     assert [request.query_local for name, request in machine.seen if name == "EtcdMemberList"] == [True]
@@ -119,7 +121,7 @@ def test_client_tries_a_machines_next_address_if_a_different_machine_answers_at_
     assert [name for name, _ in holder.seen].count("EtcdStatus") == 1, "a stranger is not asked about etcd"
 
 
-def test_wrong_machine_answering_at_all_addresses_is_reported_and_its_etcd_status_is_ignored(lab: Lab) -> None:
+def test_etcd_status_is_discarded_if_a_different_machine_answers_at_all_of_the_targets_addresses(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.2")])
     answer = found.machines["uid-cp-1"]
@@ -129,7 +131,7 @@ def test_wrong_machine_answering_at_all_addresses_is_reported_and_its_etcd_statu
     assert found.etcd["uid-cp-1"] == Unanswered(NoAnswer.BROKEN, text)
 
 
-def test_machine_counts_as_unreachable_even_if_another_machine_answers_at_its_virtual_ip(lab: Lab) -> None:
+def test_machine_counts_as_unreachable_if_a_different_machine_answers_at_one_of_its_addresses(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1")])
     for answer in (found.machines["uid-cp-1"], found.etcd["uid-cp-1"]):
@@ -139,7 +141,7 @@ def test_machine_counts_as_unreachable_even_if_another_machine_answers_at_its_vi
 
 
 @pytest.mark.thorough
-def test_machine_without_a_node_skips_an_address_at_which_another_machine_answers(lab: Lab) -> None:
+def test_query_for_a_machine_without_a_node_ignores_an_answer_from_another_known_machine(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     lab.machine("cp-3", "127.0.0.3", member=0xC3)
     found = lab.client().ask([target("", "127.0.0.9", "127.0.0.3"), target("cp-2", "127.0.0.9")])
@@ -192,7 +194,7 @@ def test_no_machine_is_queried_without_a_credential(lab: Lab) -> None:
     assert machine.seen == []
 
 
-def test_query_without_targets_returns_empty_result(lab: Lab) -> None:
+def test_querying_an_empty_list_of_machines_returns_an_empty_result(lab: Lab) -> None:
     found = lab.client().ask([])
     assert (found.machines, found.etcd, found.begun_at) == ({}, {}, NOW)
 

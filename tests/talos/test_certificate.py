@@ -43,7 +43,7 @@ def test_talos_roles_are_read_from_the_certificate_subject_in_every_asn1_string_
     assert read.issuer == (("C", "CH"),)
 
 
-def test_empty_name_and_multi_valued_rdn_are_parsed() -> None:
+def test_certificate_parser_handles_an_empty_issuer_and_a_subject_with_a_multi_valued_rdn() -> None:
     both = x509.RelativeDistinguishedName([x509.NameAttribute(ROLE, "os:admin"), x509.NameAttribute(NAME, "a")])
     read = from_der(certificate(x509.Name([both]), name()).public_bytes(Encoding.DER))
     assert (values(read.subject, "O"), read.issuer) == (["os:admin"], ())

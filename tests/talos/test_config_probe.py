@@ -173,7 +173,7 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
         (operations(("test", "/cluster/clusterName", "homelab")), Status.SKIPPED),
     ],
 )
-def test_type_error_in_a_talos_patch_fails_the_precondition_but_a_key_from_a_newer_talos_does_not(
+def test_talos_config_precondition_fails_for_a_type_error_but_not_for_a_key_of_a_newer_talos_version(
     real: Path, spec: Object, status: Status
 ) -> None:
     assert [each.status for each in evaluated(context(real, **spec))] == [status]

@@ -121,7 +121,7 @@ def test_machines_answer_is_used_even_if_an_unrelated_server_listens_at_its_othe
 
 
 @pytest.mark.thorough
-def test_slow_foreign_server_does_not_use_up_the_timeout_for_other_addresses(lab: Lab) -> None:
+def test_machine_is_reached_at_its_second_address_if_a_server_at_the_first_address_hangs(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-1", "127.0.0.2")
     found = lab.client(Limits(handshake=60, machine=1)).ask([target("cp-1", HOME, "127.0.0.2")])

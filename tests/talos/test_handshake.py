@@ -34,7 +34,9 @@ def shaken(ours: ssl.SSLContext, its: ssl.SSLContext, address: str = HOME) -> tu
     return ends
 
 
-def test_handshake_negotiates_http2_and_presents_the_client_role(authority: Authority) -> None:
+def test_tls_handshake_negotiates_http2_and_sends_a_client_certificate_with_the_talos_role(
+    authority: Authority,
+) -> None:
     ours = judged(Path("default.homelab"), talosconfig(authority, "os:operator").encode(), NOW).tls
     us, it = shaken(ours, context(authority.machine(HOME), authority))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")

@@ -50,7 +50,7 @@ def test_server_that_never_responds_is_unreachable(lab: Lab) -> None:
     assert asked(lab, limits=QUICK) == Unanswered(NoAnswer.UNREACHABLE, text)
 
 
-def test_a_connection_that_is_cut_is_unreachable(lab: Lab) -> None:
+def test_machine_that_closes_the_connection_is_reported_as_unreachable(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda connection, _: connection.close())
     assert asked(lab).why is NoAnswer.UNREACHABLE
 
@@ -108,7 +108,7 @@ def test_hanging_talos_machines_do_not_delay_the_queries_to_other_machines(lab: 
 
 
 @pytest.mark.parametrize(("addresses", "end"), [(("127.0.0.7",), NOW + DAY), ((HOME,), NOW - timedelta(seconds=1))])
-def test_certificate_with_wrong_address_or_expired_is_classified_as_broken(
+def test_talos_query_fails_if_the_machines_certificate_is_expired_or_issued_for_another_address(
     lab: Lab, addresses: tuple[str, ...], end: object
 ) -> None:
     machine = Apid("cp-1")
@@ -188,7 +188,7 @@ def resource(kind: str, spec: cosi.Spec | None = None) -> cosi.GetResponse:
         ("Get", silence, "OK without a message"),
     ],
 )
-def test_response_with_missing_or_invalid_content_is_classified_as_broken(
+def test_talos_query_returns_a_failure_if_the_response_has_missing_or_invalid_content(
     lab: Lab, method: str, reply: Reply, seen: str
 ) -> None:
     lab.machine("cp-1", HOME).answers[method] = reply

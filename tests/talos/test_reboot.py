@@ -69,7 +69,7 @@ def test_closed_port_raises_not_connected(lab: Lab) -> None:
         reboot(lab.client())
 
 
-def test_certificate_of_another_authority_raises_not_connected(lab: Lab) -> None:
+def test_reboot_is_not_sent_to_a_machine_whose_certificate_is_from_another_authority(lab: Lab) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), None))
     with pytest.raises(NotConnected, match="maintenance mode or another cluster's machine"):
@@ -94,7 +94,7 @@ def test_reboot_raises_refused_if_the_talosconfig_has_only_the_reader_role(lab: 
 
 
 @pytest.mark.parametrize("status", [Status.UNAUTHENTICATED, Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION])
-def test_definite_grpc_rejection_raises_refused(lab: Lab, status: Status) -> None:
+def test_reboot_raises_a_refused_error_if_talos_rejects_the_request(lab: Lab, status: Status) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = GRPCError(status, "no")
     with pytest.raises(Refused, match=status.name):
@@ -102,7 +102,7 @@ def test_definite_grpc_rejection_raises_refused(lab: Lab, status: Status) -> Non
     assert [name for name, _ in machine.seen] == ASKED
 
 
-def test_rejected_client_certificate_raises_not_connected(lab: Lab) -> None:
+def test_reboot_raises_a_not_connected_error_if_the_machine_rejects_the_client_certificate(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     tls = context(lab.authority.machine(HOME), lab.authority)
     lab.machines.misbehave(HOME, lambda plain, _: refusing(plain, tls))
@@ -110,7 +110,7 @@ def test_rejected_client_certificate_raises_not_connected(lab: Lab) -> None:
         reboot(lab.client())
 
 
-def test_missing_credential_raises_not_connected(lab: Lab) -> None:
+def test_reboot_raises_not_connected_if_the_talosconfig_file_is_missing(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     lab.file.unlink()
     with pytest.raises(NotConnected, match="no such file"):

@@ -57,7 +57,7 @@ def test_talos_query_ends_at_the_overall_timeout_or_the_per_machine_timeout(
 
 
 @pytest.mark.thorough
-def test_talos_call_and_certificate_inspection_both_end_at_the_per_machine_deadline(port: int) -> None:
+def test_per_machine_timeout_aborts_both_a_hanging_talos_call_and_a_hanging_certificate_check(port: int) -> None:
     first = Unanswered(NoAnswer.UNKNOWN_AUTHORITY, "first")
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
     asked: Any = ASKED
@@ -76,7 +76,7 @@ def test_talos_call_and_certificate_inspection_both_end_at_the_per_machine_deadl
 @pytest.mark.parametrize(
     ("why", "looked_at"), [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)]
 )
-def test_client_reconnects_to_inspect_a_server_certificate_only_if_its_ca_is_unknown(
+def test_client_opens_a_second_connection_to_inspect_the_certificate_only_after_an_unknown_ca_error(
     why: NoAnswer, looked_at: bool, silent: socket.socket, port: int
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)

@@ -92,7 +92,7 @@ def test_malformed_talosconfig_is_rejected_with_a_reason(content: str | bytes, s
     assert refused(content) == said
 
 
-def test_yaml_error_is_not_chained_to_avoid_leaking_the_key() -> None:
+def test_error_for_invalid_yaml_does_not_leak_the_private_key_through_a_chained_exception() -> None:
     """A YAML error quotes the surrounding lines, which include the private key."""
     with pytest.raises(BadCredential) as caught:
         judged(FILE, b"key: c2VjcmV0\nca: [", BEGIN)
@@ -139,6 +139,6 @@ def test_client_certificate_is_valid_at_its_start_time_but_not_at_its_end_time(
     assert judged(FILE, content.encode(), END - second).credential.roles == ("os:operator",)
 
 
-def test_client_certificate_without_a_role_is_rejected(authority: Authority) -> None:
+def test_talosconfig_is_invalid_if_its_client_certificate_has_no_role(authority: Authority) -> None:
     said = "its client certificate has no Organization, and so no role, expected the role os:operator"
     assert refused(talosconfig(authority, client=authority.client([], BEGIN, END))) == said

@@ -31,7 +31,7 @@ WORKERS = "{template: {spec: {infrastructureRef: {%s: a}}}}"
         (f"{CORE}/v1beta2", "Cluster", "{controlPlaneRef: {apiVersion: a}}", True),
     ],
 )
-def test_misspelt_kind_or_field_of_another_api_version_is_reported_as_malformed(
+def test_verify_reports_a_misspelt_kind_and_a_field_that_belongs_to_another_api_version(
     version: str, kind: str, spec: str, wrong: bool, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, {"a.yaml": item(version, kind, "a", spec)}, misspelt)

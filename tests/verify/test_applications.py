@@ -47,7 +47,7 @@ def files_of(applier: Applier, folder: Path) -> str:
         ("name: '{{.name}}'", "", "{{.name}}"),
     ],
 )
-def test_destination_determines_namespace_and_target_cluster(
+def test_destination_of_an_argo_cd_application_sets_the_namespace_and_cluster_of_its_objects(
     destination: str, namespace: str, realm: str, tmp_path: Path
 ) -> None:
     found = application(tree_of(tmp_path, f"source: {{path: lab}}, destination: {{{destination}}}", LAB))
@@ -134,7 +134,7 @@ def test_source_is_detected_as_kustomization_chart_or_plain_directory(
         ("", "", []),
     ],
 )
-def test_verify_finds_an_applications_files_from_each_kind_of_source_field_in_its_spec(
+def test_verify_finds_an_argo_cd_applications_files_through_source_sources_or_source_hydrator(
     spec: str, expected: str, elsewhere: list[str], tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, spec, LAB)
@@ -167,7 +167,9 @@ def test_missing_source_path_is_an_error_only_if_the_application_tracks_head_of_
     assert [each.what for each in tree.elsewhere] == elsewhere
 
 
-def test_last_source_wins_for_a_duplicate_object(tmp_path: Path) -> None:
+def test_object_from_the_last_source_is_used_if_two_sources_of_an_application_define_the_same_object(
+    tmp_path: Path,
+) -> None:
     files = {"a/x.yaml": f"{THING}data: {{a: '1'}}\n", "b/x.yaml": f"{THING}data: {{a: '2'}}\n"}
     found = application(tree_of(tmp_path, "sources: [{path: a}, {path: b}]", files))
     assert [each.root.text("data", "a") for each in found.objects] == ["2"]
@@ -204,7 +206,7 @@ def test_verify_reports_problems_in_an_argo_cd_application_source_that_holds_clu
 @pytest.mark.parametrize(
     ("options", "command"), [("", "kustomize build "), (", kustomize: {namePrefix: x-}", "argocd app manifests lab")]
 )
-def test_suggested_build_command_is_argocd_if_application_has_kustomize_options(
+def test_verify_suggests_the_argocd_cli_to_build_an_application_that_has_kustomize_options(
     options: str, command: str, tmp_path: Path
 ) -> None:
     tree = tree_of(tmp_path, f"source: {{path: lab{options}}}", MACHINES | UNFOLLOWED)

@@ -69,7 +69,7 @@ def test_application_set_generates_applications_with_the_expected_names_folders_
     ],
 )
 @pytest.mark.parametrize("several", [True, False])
-def test_verify_reports_an_unresolved_template_variable_only_in_a_source_with_cluster_api_objects(
+def test_unresolved_template_variable_is_an_error_only_if_the_application_deploys_cluster_api_objects(
     options: str, more: str, expected: list[str], several: bool, tmp_path: Path
 ) -> None:
     """Source options that contain unresolved template variables are ignored when the source's objects are validated."""

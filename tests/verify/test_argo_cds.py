@@ -68,7 +68,7 @@ def test_verify_checks_the_health_check_settings_of_each_argo_cd_instance_separa
     assert at(tmp_path, tree(wrong)) == {expected.format(wrong)}
 
 
-def test_verify_reports_missing_machine_deployment_health_check_even_if_another_argo_cd_instance_has_it(
+def test_verify_requires_the_machine_deployment_health_check_in_each_argo_cd_instance_separately(
     tmp_path: Path,
 ) -> None:
     files = {"lab/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING}
@@ -83,7 +83,9 @@ def test_application_is_checked_against_the_argo_cd_instance_in_its_own_namespac
     assert at(tmp_path, {"by.yaml": by}) == {"b/cm.yaml"}
 
 
-def test_application_is_matched_to_the_argo_cd_deployed_to_its_cluster(tmp_path: Path) -> None:
+def test_verify_checks_an_application_against_the_argo_cd_instance_that_runs_in_the_same_cluster(
+    tmp_path: Path,
+) -> None:
     """One cluster installs another cluster's Argo CD, along with the Applications for it."""
     there = "name: there"
     roots = (("argocd/1", there), ("argocd/2", ""), ("apps/far", there), ("apps/near", ""))
@@ -111,7 +113,7 @@ OPERATOR = (
 )
 
 
-def test_health_check_set_in_an_argocd_custom_resource_does_not_count_for_an_argo_cd_in_another_folder(
+def test_health_check_of_one_argo_cd_instance_does_not_count_for_an_instance_in_another_folder(
     tmp_path: Path,
 ) -> None:
     files = {f"{side}/x.yaml": MACHINES[side] for side in SIDES} | {f"{side}/cm.yaml": MISSING for side in SIDES}
@@ -142,7 +144,7 @@ def test_verify_checks_the_only_argocd_cm_of_a_repository_regardless_of_its_fold
     assert at(tmp_path, others) == {"far/away/cm.yaml"}
 
 
-def test_application_is_matched_to_an_argo_cd_instance_by_its_own_file_path_not_by_its_parent_apps_path(
+def test_file_path_of_a_child_application_determines_which_argo_cd_instance_it_belongs_to(
     tmp_path: Path,
 ) -> None:
     files = {"root.yaml": application("root", "path: apps", "    directory: {recurse: true}\n"), "lab/x.yaml": CLUSTER}

@@ -110,19 +110,21 @@ The bytes are never written, so they use no RAM.
 
 @pytest.mark.thorough
 @pytest.mark.skipif(not deadline.USED.exists(), reason="only Linux says how much is used")
-def test_memory_limit_is_relative_to_memory_already_in_use() -> None:
+def test_verify_sets_its_memory_limit_on_top_of_the_memory_that_the_process_already_uses() -> None:
     printed = subprocess.check_output([sys.executable, "-c", LARGE], text=True, cwd=Path(__file__).parents[2])
     assert printed == f"{2**25}\n64 MiB of memory True\n"
 
 
-def test_memory_limit_is_not_set_while_other_threads_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_sets_no_memory_limit_on_its_process_while_other_threads_are_running(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("threading.active_count", lambda: 2)
     before = resource.getrlimit(resource.RLIMIT_DATA)
     with at_most(deadline.SECONDS):
         assert resource.getrlimit(resource.RLIMIT_DATA) == before
 
 
-def test_plan_git_exits_2_when_it_exceeds_the_memory_limit_shared_with_verify(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plan_git_command_exits_2_when_it_exceeds_its_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     def greedy(*_: str) -> None:
         raise MemoryError
 
@@ -144,7 +146,9 @@ def test_verify_reports_a_plaintext_secret_without_hanging_on_a_value_that_looks
     assert said(written(tmp_path, {"s.yaml": secret})) == {("plaintext-secret", "error")}
 
 
-def test_excessive_nesting_built_by_patches_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_with_code_2_if_patches_nest_an_object_too_deeply(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     nested = "{a: " * 150 + "1" + "}" * 150
     patches = "".join(f"    - {{op: add, path: /spec{'/a' * (i * 150)}, value: {nested}}}\n" for i in range(8))
     text = f"resources: [all.yaml]\npatches:\n- target: {{kind: Cluster}}\n  patch: |\n{patches}"
@@ -164,7 +168,7 @@ def test_kustomize_base_that_is_included_in_a_million_ways_gives_only_a_few_doze
 
 
 @pytest.mark.thorough
-def test_flux_kustomizations_that_apply_each_other_finish_with_duplicate_error(tmp_path: Path) -> None:
+def test_verify_reports_duplicates_instead_of_looping_if_flux_kustomizations_apply_each_other(tmp_path: Path) -> None:
     """Each of 30 Kustomizations applies the folder that contains them all."""
     tree = {f"a/{i}.yaml": flux(f"a{i}", "./a") for i in range(30)} | {"a/lab.yaml": CLUSTER}
     assert said(written(tmp_path, tree)) == {("twice", "error")}
@@ -205,7 +209,9 @@ def test_chart_is_not_rendered_if_it_has_a_symlink_that_points_outside_the_repos
     assert any("is a link out of this tree" in each for each in found) is not read
 
 
-def test_symlink_out_of_the_tree_behind_another_symlink_is_reported(helm: Path, tmp_path: Path) -> None:
+def test_verify_reports_a_chart_that_points_outside_the_repository_through_a_chain_of_two_symlinks(
+    helm: Path, tmp_path: Path
+) -> None:
     tree = written(tmp_path / "tree", CHART | {"shared/x": "x", "../outside": "x"})
     os.symlink("../shared", tree / "chart/files")
     os.symlink(".", tree / "shared/itself")

@@ -25,7 +25,7 @@ def part(name: str) -> Build:
     return build
 
 
-def test_base_included_twice_contributes_its_problems_once() -> None:
+def test_errors_in_a_kustomize_base_are_reported_once_even_if_the_base_is_included_twice() -> None:
     """Two kustomizations include the same base, and a third includes both of them."""
     base, left, right, whole = (part(name) for name in ("base", "left", "right", "whole"))
     left.add(base)
@@ -85,7 +85,7 @@ def test_finding_for_unverifiable_content_suggests_a_command_to_render_and_verif
         (True, NoFit("two objects"), ["two objects", "the patch: two objects"]),
     ],
 )
-def test_missing_patch_target_is_not_reported_if_the_build_is_incomplete(
+def test_missing_patch_target_is_not_reported_if_some_of_the_builds_sources_were_not_read(
     partial: bool, error: NoFit, said: list[str]
 ) -> None:
     build = Build("lab", partial=partial)

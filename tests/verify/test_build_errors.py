@@ -83,7 +83,7 @@ def test_each_kustomize_build_error_is_reported_at_its_line(
     assert problems(built(Path("."), FILES | {HERE: text})) == said
 
 
-def test_absolute_resource_path_is_allowed_for_a_file_but_not_a_folder(tmp_path: Path) -> None:
+def test_kustomization_may_list_a_file_by_absolute_path_but_not_a_folder(tmp_path: Path) -> None:
     text = f"resources:\n- {tmp_path}/x.yaml\n- {tmp_path}/base\ncomponents: [gone]"
     found = built(tmp_path, FILES | {HERE: text})
     assert problems(found) == [
@@ -108,10 +108,12 @@ def test_absolute_resource_path_is_allowed_for_a_file_but_not_a_folder(tmp_path:
         ("/", "/lab", True),
     ],
 )
-def test_contains_is_true_only_for_paths_in_or_below_the_folder(folder: str, path: str, inside: bool) -> None:
+def test_path_counts_as_inside_a_folder_only_if_it_is_that_folder_or_below_it(
+    folder: str, path: str, inside: bool
+) -> None:
     assert contains(folder, path) is inside
 
 
-def test_empty_generator_file_is_read_as_empty_text(tmp_path: Path) -> None:
+def test_empty_env_file_of_a_kustomize_generator_gives_empty_text(tmp_path: Path) -> None:
     (tmp_path / "a.env").touch()
     assert Reader(Sources(Worktree()), restricted=True).text(str(tmp_path), "a.env") == ""

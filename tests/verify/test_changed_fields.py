@@ -62,7 +62,7 @@ def test_suggested_git_diff_command_compares_against_the_same_commit_as_verify(
     ],
     ids=["version", "size", "date-and-machine", "one", "configuration"],
 )
-def test_commit_that_rolls_out_two_pools_at_once_is_reported(
+def test_verify_flags_a_commit_that_would_roll_out_two_pools_in_parallel(
     changes: list[tuple[str, str]], lines: list[str], tmp_path: Path
 ) -> None:
     text = CLUSTER
@@ -110,7 +110,7 @@ def test_manifest_is_still_compared_with_its_previous_version_after_its_argo_cd_
     assert found.place.path == f"{tmp_path}/b/x.yaml"
 
 
-def test_verify_allows_one_commit_to_roll_out_two_worker_pools_only_if_they_are_in_different_clusters(
+def test_verify_reports_a_commit_that_rolls_out_two_worker_pools_of_the_same_cluster(
     tmp_path: Path,
 ) -> None:
     pools = {f"{name}.yaml": CLUSTER.split("---\n")[5].replace("homelab", name) for name in ("north", "south")}
@@ -124,7 +124,9 @@ def test_verify_allows_one_commit_to_roll_out_two_worker_pools_only_if_they_are_
 
 
 @pytest.mark.parametrize("by", ["", application("x", "path: .", destination="namespace: default")])
-def test_object_keeps_its_identity_when_default_namespace_is_made_explicit(by: str, tmp_path: Path) -> None:
+def test_verify_treats_an_object_as_unchanged_when_a_commit_only_spells_out_its_default_namespace(
+    by: str, tmp_path: Path
+) -> None:
     before = {"x.yaml": f"{HEAD}  a: 1\n", "by.yaml": by}
     named = HEAD.replace("{name: x}", "{name: x, namespace: default}")
     assert compared(tmp_path, before, {"x.yaml": f"{named}  a: 1\n"}) == []
@@ -132,7 +134,7 @@ def test_object_keeps_its_identity_when_default_namespace_is_made_explicit(by: s
     assert found.rule == "immutable"
 
 
-def test_two_pools_changed_in_one_commit_are_reported_even_if_one_gets_its_namespace_from_argo_cd(
+def test_verify_detects_a_parallel_rollout_of_two_pools_even_if_one_gets_its_namespace_from_argo_cd(
     tmp_path: Path,
 ) -> None:
     pools = "---\n".join(part(pool) for pool in POOLS).replace("  namespace: default\n", "", 1)

@@ -46,7 +46,7 @@ def given(folder: Path, release: Release | None) -> tuple[list[str], str]:
     return [each.replace(home, "~") for each in arguments], (folder / "helm.values").read_text()
 
 
-def test_helm_gets_release_values_and_not_the_users_home_or_plugins(
+def test_helm_is_run_with_the_release_values_in_isolation_from_the_users_home_folder_and_plugins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HELM_PLUGINS", "/home/somebody")
@@ -84,7 +84,7 @@ a: 2
 END"""
 
 
-def test_rendered_objects_are_located_at_line_1_of_their_template(tmp_path: Path) -> None:
+def test_objects_rendered_by_helm_are_reported_at_line_1_of_their_chart_template(tmp_path: Path) -> None:
     """Rendered objects are reported at line 1 of their template, because helm's output lines do not match its lines.
 
     An object without a `# Source:` comment is reported in the file that deploys the chart.
@@ -182,7 +182,7 @@ def test_several_unapplied_charts_are_reported_in_one_finding(tmp_path: Path) ->
     assert with_a_program([]) == []
 
 
-def test_subchart_belongs_to_its_parent_chart() -> None:
+def test_helm_subchart_is_treated_as_part_of_its_parent_chart_and_not_as_a_separate_chart() -> None:
     known = Charts(["a/Chart.yaml", "a/charts/b/Chart.yaml", "ab/Chart.yaml", "c/values.yaml"], None, ".")
     assert known.folders == {"a", "ab"}
     assert [known.of(path) for path in ("a", "a/x.yaml", "ab/x.yaml", "abc/x.yaml", "c/values.yaml")] == [

@@ -65,7 +65,7 @@ def rules(folder: Path, text: str) -> set[str]:
         ("Template, name: metal}", "Template, name: gone}", {"reference"}),
     ],
 )
-def test_surge_size_and_reference_rules_apply_to_kubeadm_and_community_talos_control_planes(
+def test_verify_checks_max_surge_replicas_and_references_of_kubeadm_and_community_control_planes(
     text: str, old: str, new: str, expected: set[str], tmp_path: Path
 ) -> None:
     assert rules(tmp_path, text.replace(old, new)) == expected

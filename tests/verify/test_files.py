@@ -88,7 +88,7 @@ def test_symlink_is_followed_only_to_a_readable_target_within_the_tree(
         assert known.text(f"{tree}/x.yaml") == (None if target == ".." else "a: 1\n")
 
 
-def test_file_outside_the_verified_folder_is_read_unless_it_is_also_outside_the_repository(tmp_path: Path) -> None:
+def test_verify_can_read_files_outside_the_verified_folder_but_not_outside_the_repository(tmp_path: Path) -> None:
     written(tmp_path, {"repo/lab/x.yaml": "", "repo/base.yaml": "a: 1\n", "outside.yaml": "b: 1\n"})
     within, alone = Worktree(f"{tmp_path}/repo"), Worktree()
     for tree in (within, alone):
@@ -159,11 +159,11 @@ def test_file_count_and_depth_are_allowed_up_to_their_limits(
 @pytest.mark.parametrize(
     ("path", "hidden"), [(".x.yaml", False), ("a/b/x.yaml", False), (".a/x.yaml", True), ("a/.b/c/x.yaml", True)]
 )
-def test_file_is_hidden_only_if_a_parent_folder_starts_with_a_dot(path: str, hidden: bool) -> None:
+def test_file_in_a_dot_folder_counts_as_hidden_but_a_dot_file_does_not(path: str, hidden: bool) -> None:
     assert is_hidden(path) is hidden
 
 
-def test_trail_of_returns_a_path_and_all_its_parent_folders() -> None:
+def test_path_is_expanded_into_a_list_of_its_parent_folders_and_itself() -> None:
     assert trail_of("a/b/c") == ["a", "a/b", "a/b/c"]
 
 

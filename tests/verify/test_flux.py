@@ -76,7 +76,9 @@ OURS: dict[str, tuple[str, str, bool]] = {
 
 
 @pytest.mark.parametrize("case", OURS)
-def test_flux_source_is_matched_to_the_verified_repository_by_name_path_or_url(case: str, tmp_path: Path) -> None:
+def test_verify_infers_from_name_path_or_url_whether_a_flux_source_is_the_repository_being_verified(
+    case: str, tmp_path: Path
+) -> None:
     """The repository has no git remote here, so the match must be inferred from the Flux objects alone."""
     by, more, ours = OURS[case]
     tree = loaded(tmp_path, LAB | {"by/x.yaml": by, "by/more.yaml": more})
@@ -222,7 +224,9 @@ def test_build_and_substitution_problems_are_reported_at_their_lines(tmp_path: P
 @pytest.mark.parametrize(
     ("more", "line"), [("", "sourceRef:"), (repository("flux-system", REPOSITORY), "path: ./gone")]
 )
-def test_missing_source_or_path_is_reported_at_its_line(more: str, line: str, tmp_path: Path) -> None:
+def test_missing_source_or_path_of_a_flux_kustomization_is_reported_at_its_line(
+    more: str, line: str, tmp_path: Path
+) -> None:
     tree = loaded(tmp_path, {"by.yaml": unfolded(flux("x", "./gone") + more)}, [REPOSITORY])
     places = [each.place for each in made(tree)[0].problems] + [each.at.place for each in tree.elsewhere]
     assert list(map(line_at, places)) == [line]

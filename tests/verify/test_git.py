@@ -173,7 +173,7 @@ def test_since_value_that_is_not_a_commit_exits_2(parted: Path, monkeypatch: pyt
 
 
 @pytest.mark.thorough
-def test_repository_of_another_user_suggests_working_safe_directory_command(
+def test_verify_suggests_setting_git_safe_directory_if_another_user_owns_the_repository(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In CI containers the checkout often belongs to another user, so git refuses it until `safe.directory` is set."""

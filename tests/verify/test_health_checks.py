@@ -46,7 +46,7 @@ def test_node_startup_timeout_under_20_minutes_gives_a_warning(
         ("v1", "checks: {nodeStartupTimeoutSeconds: 600}"),
     ],
 )
-def test_no_finding_if_the_node_startup_timeout_is_long_or_disabled_or_the_api_version_is_unknown(
+def test_verify_accepts_a_machine_health_check_whose_node_startup_timeout_is_long_or_disabled(
     version: str, spec: str, tmp_path: Path
 ) -> None:
     assert ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, health_checks) == []

@@ -24,7 +24,7 @@ CHECKS = ", healthChecks: [{kind: Deployment}, {kind: MachineDeployment}]"
         (f"{WAIT}, healthCheckExprs: [{{kind: MachineDeployment, current: status.phase == 'Running'}}]", WAIT),
     ],
 )
-def test_verify_reports_an_error_if_flux_waits_for_machine_deployments_before_the_control_plane(
+def test_verify_fails_if_flux_waits_for_healthy_workers_before_it_applies_the_control_plane(
     workers: str, line: str, tmp_path: Path
 ) -> None:
     steps = flux("a", "./a", workers) + flux("b", "./b", ", dependsOn: [{name: a}]")
@@ -107,7 +107,7 @@ def test_argocd_cm_must_report_machine_deployments_as_healthy(
         (OPERATOR, "MachineDeployment", "    check: return Progressing"),
     ],
 )
-def test_legacy_and_operator_health_overrides_are_recognized(
+def test_verify_reads_argo_cd_health_checks_in_the_legacy_format_and_in_the_argo_cd_operator_format(
     settings: str, kind: str, line: str, tmp_path: Path
 ) -> None:
     def told(kind: str, health_: str) -> set[str]:

@@ -32,14 +32,14 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
-def test_invalid_manifest_is_an_error_not_a_warning_if_a_chart_or_resource_set_might_deploy_it(
+def test_invalid_manifest_is_an_error_if_a_chart_or_resource_set_could_deploy_it_indirectly(
     files: dict[str, str], level: str, tmp_path: Path
 ) -> None:
     found = told(written(tmp_path, files | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}), "strategy")
     assert {each for each, _ in found} == {level}
 
 
-def test_error_in_a_manifest_is_only_a_warning_if_the_rendered_chart_does_not_deploy_it(
+def test_verify_downgrades_an_error_to_a_warning_if_no_rendered_chart_deploys_the_manifest(
     tmp_path: Path,
 ) -> None:
     (helm := tmp_path / "helm").write_text("#!/bin/sh\n")
@@ -48,7 +48,7 @@ def test_error_in_a_manifest_is_only_a_warning_if_the_rendered_chart_does_not_de
     assert ("strategy", "warning") in said(written(tmp_path / "tree", files), helm=str(helm))
 
 
-def test_two_applicationsets_with_different_cluster_selectors_are_no_duplicates(tmp_path: Path) -> None:
+def test_two_applicationsets_may_deploy_the_same_folder_if_they_select_different_clusters(tmp_path: Path) -> None:
     """Two ApplicationSets deploy the same folder, one to the staging clusters and one to production."""
     files = {f"{env}.yaml": SET.replace("ENV", env) for env in ("staging", "prod")}
     assert ("twice", "error") not in said(written(tmp_path, files | {"machines/all.yaml": CLUSTER}))

@@ -87,7 +87,7 @@ def test_git_ignored_config_map_generator_file_is_an_error_only_if_an_applicatio
 
 
 @pytest.mark.thorough
-def test_build_error_points_at_the_git_ignored_file_when_flux_generates_the_kustomization(tmp_path: Path) -> None:
+def test_verify_reports_a_build_error_at_a_git_ignored_file_that_a_flux_kustomization_needs(tmp_path: Path) -> None:
     files = {f"top/{path}": text for path, text in KUSTOMIZED.items()}
     files |= {"by.yaml": flux("top", "top"), ".gitignore": "all.yaml\n"}
     found = report(committed(written(tmp_path, files))).findings
@@ -95,7 +95,7 @@ def test_build_error_points_at_the_git_ignored_file_when_flux_generates_the_kust
 
 
 @pytest.mark.thorough
-def test_git_ignored_folder_has_no_build_error_when_verify_is_run_directly_on_it(tmp_path: Path) -> None:
+def test_verify_reports_no_build_error_if_the_folder_being_verified_is_itself_ignored_by_git(tmp_path: Path) -> None:
     committed(written(tmp_path, KUSTOMIZED | {".gitignore": "lab/\n"}))
     assert ("build", "error") not in said(tmp_path / "lab")
 

@@ -43,7 +43,7 @@ def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> No
 
 
 @pytest.mark.thorough
-def test_report_states_whether_changes_were_compared_with_git(tmp_path: Path) -> None:
+def test_verify_report_gives_the_reason_if_it_could_not_compare_the_files_with_a_git_commit(tmp_path: Path) -> None:
     def compared(since: str = "HEAD") -> tuple[str, str, bool]:
         found = report(tmp_path, since=since)
         return found.unseen, found.fetch, found.same
@@ -71,7 +71,9 @@ END
 
 
 @pytest.mark.thorough
-def test_chart_is_rendered_again_with_the_committed_values_only_if_the_working_tree_has_changes(tmp_path: Path) -> None:
+def test_verify_renders_a_helm_chart_a_second_time_for_comparison_only_if_there_are_uncommitted_changes(
+    tmp_path: Path,
+) -> None:
     helm = written(tmp_path, {"helm": HELM}) / "helm"
     helm.chmod(0o755)
     old = application(source="path: chart", more="    helm: {parameters: [{name: disk, value: sda}]}\n")

@@ -40,7 +40,7 @@ def test_kind_matches_only_within_its_api_group() -> None:
     assert [item.judged for item in (ours, other)] == [True, False]
 
 
-def test_labels_and_annotations_are_read_with_their_lines() -> None:
+def test_parsed_manifest_gives_its_labels_and_the_line_number_of_each_annotation() -> None:
     item = an_object()
     assert [item.label(key) for key in ("a", "b")] == ["1", ""]
     assert [node and (node.value, node.place.line) for node in map(item.annotation, "ab")] == [None, ("2", 7)]

@@ -61,7 +61,9 @@ def test_sync_waves_are_ignored_under_flux(tmp_path: Path) -> None:
     assert ruled(tmp_path, files | {"by.yaml": flux("x", "./lab")}, order) == []
 
 
-def test_control_plane_sync_wave_is_compared_only_with_pools_of_the_same_application(tmp_path: Path) -> None:
+def test_sync_order_check_ignores_other_applications_if_the_control_planes_application_has_workers(
+    tmp_path: Path,
+) -> None:
     """A worker pool in another Application is reported only if the control plane's own Application
     has no worker pool.
     """
@@ -77,7 +79,7 @@ def test_verify_checks_the_sync_wave_order_even_if_the_worker_pool_has_no_cluste
     ] * 2
 
 
-def test_config_template_that_is_deployed_only_to_other_clusters_causes_exactly_one_sync_wave_finding(
+def test_verify_reports_one_ordering_problem_if_a_pools_template_is_deployed_only_to_other_clusters(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate is deployed to two other clusters, but not to the cluster that gets the pool."""
@@ -160,7 +162,7 @@ spec:
         ("dependsOn: [{name: b}]", "dependsOn: [{name: a}]", "a", "  dependsOn: [{name: b}]"),
     ],
 )
-def test_missing_or_reversed_depends_on_is_reported_at_its_field(
+def test_verify_reports_a_missing_or_reversed_flux_depends_on_at_the_line_to_fix(
     workers: str, control_plane: str, of: str, line: str, tmp_path: Path
 ) -> None:
     steps = STEP.format("a", workers) + STEP.format("b", control_plane)

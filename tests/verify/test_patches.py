@@ -70,7 +70,7 @@ def test_invalid_json_patch_operation_raises_an_error_that_says_what_is_wrong(
         operated(written(DOCUMENT, HERE), written([operation], THERE))
 
 
-def test_patched_value_is_located_in_the_patch_and_others_keep_their_location() -> None:
+def test_patched_value_gets_the_patchs_file_and_line_while_unpatched_values_keep_their_own() -> None:
     after = operated(written(DOCUMENT, HERE), written([{"op": "add", "path": "/a/1/b", "value": 5}], THERE))
     assert [after.nearest(*path)[0].place for path in ((), ("a", 1), ("a", 1, "b"), ("c",))] == [
         HERE,
@@ -127,7 +127,7 @@ def test_merge_into_quoted_value_keeps_it_a_string(style: str, new: Any, value: 
         (1, {"a": 2}, "the patch has a mapping at line 7, the object has a single value"),
     ],
 )
-def test_merge_of_mismatched_types_is_rejected(below: Any, patch: Any, why: str) -> None:
+def test_merge_patch_fails_if_a_field_has_a_different_type_than_in_the_object(below: Any, patch: Any, why: str) -> None:
     with pytest.raises(NoFit, match=why):
         merged(written(below, HERE), written(patch, THERE))
     found = merged(Node(None, HERE), written(patch, THERE))

@@ -29,7 +29,7 @@ def test_repository_path_resolves_when_verifying_root_subfolder_or_parent(tmp_pa
     assert Places(f"{top}/clusters/a", paths, None, ()).path_of(paths[0], "./clusters/a/x*") == "clusters/a/x.yaml"
 
 
-def test_repository_path_resolves_to_a_local_folder_by_suffix_if_exactly_one_folder_matches(tmp_path: Path) -> None:
+def test_repository_path_resolves_to_the_only_local_folder_whose_path_ends_with_it(tmp_path: Path) -> None:
     """Suffix matching is needed because the verified folder may be a partial copy of the repository, or be nested
     deeper.
     """
@@ -42,20 +42,20 @@ def test_repository_path_resolves_to_a_local_folder_by_suffix_if_exactly_one_fol
     assert Places(str(tmp_path), [], None, ()).find(".") is None, "there is nothing in it"
 
 
-def test_folder_is_resolved_through_a_symlink(tmp_path: Path) -> None:
+def test_verify_follows_a_symlink_when_it_looks_up_a_folder_in_the_repository(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "lab").symlink_to("real")
     assert Places(str(tmp_path), [f"{tmp_path}/real/x.yaml"], None, ()).find("lab") == f"{tmp_path}/real"
 
 
-def test_repository_relative_file_path_resolves_to_none_if_its_folder_does_not_exist(tmp_path: Path) -> None:
+def test_looking_up_a_file_in_the_repository_returns_none_if_its_folder_does_not_exist(tmp_path: Path) -> None:
     places = Places(str(tmp_path), [f"{tmp_path}/values/x.yaml"], str(tmp_path), ())
     assert places.file("./values/any.yaml") == f"{tmp_path}/values/any.yaml"
     assert places.file("top.yaml") == f"{tmp_path}/top.yaml"
     assert places.file("gone/x.yaml") is None
 
 
-def test_path_is_reported_missing_only_if_repository_root_is_known(tmp_path: Path) -> None:
+def test_path_is_not_reported_as_missing_if_the_repository_root_is_unknown(tmp_path: Path) -> None:
     (tmp_path / "docs").mkdir()
     (tmp_path / "broken").symlink_to("gone")
     known, unknown = (Places(str(tmp_path), [], top, ()) for top in (str(tmp_path), None))

@@ -99,7 +99,7 @@ ITS_CONTROL_PLANE, ITS_POOL = "TalosControlPlane default/lab-control-plane", "Ma
         (f"metal, {OWN}", "surging, name: own", ITS_POOL, "# of the class"),
     ],
 )
-def test_finding_for_a_cluster_class_pool_uses_its_generated_name_and_the_line_that_sets_the_value(
+def test_finding_for_a_cluster_class_pool_points_at_the_line_that_sets_the_wrong_value(
     old: str, new: str, of: str, line: str, tmp_path: Path
 ) -> None:
     assert old in OF_A_CLASS

@@ -60,7 +60,7 @@ def _name(item: dict[str, Any]) -> tuple[Any, ...]:
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, BATCH))
-def test_random_trees_are_rejected_or_built_exactly_as_by_kustomize(
+def test_verify_and_real_kustomize_give_the_same_result_for_randomly_generated_kustomizations(
     first: int, program: Callable[[str], str], tmp_path: Path
 ) -> None:
     wrong, built = {}, 0

@@ -97,7 +97,9 @@ def test_helm_release_passes_name_namespace_and_values_to_helm(
     assert all("helm -n flux-system get manifest lab >" in each.next for each in tree.elsewhere)
 
 
-def test_helm_release_post_renderers_and_destination_are_applied(helm: Path, tmp_path: Path) -> None:
+def test_verify_applies_the_post_renderers_target_namespace_and_kubeconfig_of_a_helm_release(
+    helm: Path, tmp_path: Path
+) -> None:
     renderers = "postRenderers: [{kustomize: {namePrefix: a-}}, {}, {kustomize: {nameSuffix: -b}}]"
     more = f"}}}}, {renderers}, targetNamespace: n, kubeConfig: {{secretRef: {{name: north}}}}"
     (found,) = made(released(tmp_path, OWN + more, helm))

@@ -30,7 +30,7 @@ def test_finding_without_its_own_fix_command_suggests_opening_the_file_at_its_li
     assert (ODD.sentence, WRONG.sentence) == ("lab/X.yaml is not read", "Sensor s: takes\nno lock")
 
 
-def test_a_table_has_three_lines_for_each_finding() -> None:
+def test_table_output_prints_three_lines_for_each_finding() -> None:
     assert rendered(REPORT, Form.TABLE).splitlines() == [
         r"✖ 50%, a:b\udcff.yaml:3  lock",
         r"  Sensor s: takes\nno lock",
@@ -47,7 +47,7 @@ COMMANDS = [
 ]
 
 
-def test_github_format_has_an_annotation_for_each_finding_and_one_if_changes_could_not_be_verified() -> None:
+def test_github_output_has_one_annotation_for_each_finding() -> None:
     assert rendered(REPORT, Form.GITHUB).split("\n") == COMMANDS
     missing = "::error title=since::changes were not verified: 100%25 gone"
     assert rendered(REPORT, Form.GITHUB, "100% gone").split("\n") == [*COMMANDS, f"{missing}. Next: git fetch"]

@@ -79,7 +79,7 @@ def test_missing_submodule_commit_is_reported_with_fetch_command(opened: Opened,
     assert caught.value.fetch == "git -C 'it'\"'\"'s' fetch --all"
 
 
-def test_repository_holds_every_file_that_git_does_not_ignore(
+def test_file_counts_as_part_of_the_repository_unless_git_ignores_it(
     opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tree / "lab")
@@ -92,9 +92,7 @@ def test_repository_holds_every_file_that_git_does_not_ignore(
     assert not opened(tree.parent / "vendored").has_new()
 
 
-def test_git_remotes_of_the_repository_are_listed_by_url_and_one_without_a_url_is_skipped(
-    opened: Opened, tmp_path: Path
-) -> None:
+def test_listing_the_git_remote_urls_skips_a_remote_that_has_no_url(opened: Opened, tmp_path: Path) -> None:
     committed(written(tmp_path, {"x": ""}))
     git(tmp_path, "remote", "add", "lab", "https://git.example.org/lab.git")
     git(tmp_path, "config", "remote.none.fetch", "+refs/*:refs/*")  # it has no address
@@ -138,7 +136,7 @@ def test_branch_is_compared_with_its_merge_base(opened: Opened, tmp_path: Path) 
     assert known.common(alone) == alone
 
 
-def test_git_config_from_environment_is_kept_when_filters_are_disabled(
+def test_verify_keeps_git_settings_from_environment_variables_when_it_adds_its_own(
     opened: Opened, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """CI may set safe.directory through GIT_CONFIG_* variables to read another user's checkout.

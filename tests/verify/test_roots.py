@@ -103,7 +103,7 @@ TREES: dict[str, tuple[dict[str, str], list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_verify_follows_nested_applications_and_kustomizations_and_lists_each_once_per_deployment_path(
+def test_verify_follows_nested_applications_and_kustomizations_from_the_top_level_down(
     case: str, tmp_path: Path
 ) -> None:
     files, expected = TREES[case]
@@ -152,7 +152,7 @@ NAMING = {
 
 
 @pytest.mark.parametrize("case", NAMING)
-def test_unknown_repo_url_is_taken_to_mean_this_repository_unless_a_manifest_uses_the_git_remote_url(
+def test_unknown_repo_url_is_assumed_to_be_a_mirror_of_this_repo_if_no_manifest_uses_the_real_url(
     case: str, tmp_path: Path
 ) -> None:
     """If no manifest uses the git remote's URL, an unknown URL may be a mirror or proxy of this repository."""
@@ -178,7 +178,7 @@ FROM = ", postBuild: {substituteFrom: [{kind: ConfigMap, name: v}]}"
         ({"c/n": ", namespace: other"}, None),
     ],
 )
-def test_substitute_from_resolves_to_the_nearest_config_map(
+def test_flux_variables_come_from_the_config_map_whose_folder_is_nearest_to_the_flux_kustomization(
     places: dict[str, str], expected: str | None, tmp_path: Path
 ) -> None:
     files = {f"{at}/v.yaml": CONFIG.format(more, at) for at, more in places.items()}
@@ -187,7 +187,7 @@ def test_substitute_from_resolves_to_the_nearest_config_map(
     assert applier.objects[0].root.text("data", "a") == (expected or "${A}")
 
 
-def test_substitute_from_prefers_the_config_map_that_is_built_together_with_the_flux_kustomization(
+def test_flux_variables_come_from_the_config_map_in_the_same_overlay_as_the_flux_kustomization(
     tmp_path: Path,
 ) -> None:
     """Two cluster overlays patch a shared base's ConfigMap of variables, and each must get its own value."""

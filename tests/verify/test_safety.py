@@ -26,7 +26,7 @@ def bomb(levels: int = 9) -> str:
     return "\n".join(lines) + "\n"
 
 
-def test_yaml_alias_bomb_is_rejected() -> None:
+def test_parsing_a_yaml_alias_bomb_raises_an_error() -> None:
     """The test's alias bomb is small enough that the test would fail, not hang, if the expansion limit were missing."""
     with pytest.raises(NotYaml):
         list(documents(bomb(6), "f"))
@@ -43,7 +43,9 @@ def test_verify_reports_extremely_deep_yaml_nesting_as_an_error_instead_of_crash
 @pytest.mark.parametrize(
     "entry", ["resources: [../../outside/private.yaml]", "patches: [{path: ../../outside/private.yaml}]"]
 )
-def test_no_kustomization_reads_outside_of_the_repository(entry: str, tmp_path: Path) -> None:
+def test_verify_does_not_read_a_file_outside_the_repository_that_a_kustomization_refers_to(
+    entry: str, tmp_path: Path
+) -> None:
     """Files outside the repository are never read, even if Argo CD sets `--load-restrictor LoadRestrictionsNone`."""
     written(tmp_path, {"outside/private.yaml": PRIVATE})
     options = {

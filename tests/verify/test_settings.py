@@ -98,9 +98,7 @@ def test_verify_exits_2_if_none_of_its_file_arguments_is_a_manifest(
     assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (0, True)
 
 
-def test_verify_exits_0_if_its_argument_is_a_file_that_the_settings_exclude(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_verify_exits_0_when_asked_to_verify_an_excluded_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Passing an excluded file is not an error, because pre-commit may do so."""
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, FILE: "exclude: [samples]\n"})
     assert run(tmp_path, monkeypatch, "samples/cluster.yaml").exit_code == 0
@@ -140,7 +138,9 @@ def test_tree_with_manifests_only_in_hidden_folders_exits_2_and_suggests_a_find_
     assert (result.exit_code, "-not -path '*/.*'" in result.stderr) == (2, True)
 
 
-def test_tree_with_only_a_remote_base_exits_2(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_2_if_the_repository_has_nothing_but_a_remote_kustomize_base(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     written(tmp_path, {"x/kustomization.yaml": "resources: [https://example.org/x.yaml]\n"})
     result = run(tmp_path, monkeypatch, ".")
     assert (result.exit_code, result.stdout.count("⚠"), "nothing was verified" in result.stderr) == (2, 1, True)

@@ -19,7 +19,9 @@ def run(folder: Path, monkeypatch: pytest.MonkeyPatch, *arguments: str) -> Resul
 
 
 @pytest.mark.thorough
-def test_missing_commit_exits_2_and_suggests_git_fetch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_with_code_2_and_suggests_git_fetch_if_the_since_commit_is_missing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     committed(written(tmp_path, KUSTOMIZED))
     result = run(tmp_path, monkeypatch, "--since", "origin/main", "-o", "github")
     assert result.exit_code == 2
@@ -104,7 +106,7 @@ spec: {nodeReuse: false, template: {spec: {automatedCleaningMode: metadata, imag
         ),
     ],
 )
-def test_mutable_fields_of_metal3_machine_template_may_change(
+def test_verify_allows_edits_to_the_mutable_fields_of_a_metal3_machine_template(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     before = KUSTOMIZED | {"lab/all.yaml": CLUSTER + METAL3}
@@ -122,7 +124,7 @@ def test_mutable_fields_of_metal3_machine_template_may_change(
         ("url: a}, more: x", "url: a}", {("immutable", "error")}),
     ],
 )
-def test_any_change_to_an_immutable_template_is_an_error_except_between_a_null_and_an_absent_field(
+def test_changing_an_immutable_template_is_an_error_unless_only_a_null_field_is_added_or_removed(
     old: str, new: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     before, after = ({"m.yaml": METAL3.replace("url: a}", each)} for each in (old, new))

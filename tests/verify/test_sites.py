@@ -48,7 +48,7 @@ def roots(kind: str, path: str = "clusters/{0}", name: str = "{0}") -> dict[str,
     ],
     ids=["cluster", "a-pool-that-kept-its-name", "argo-cd", "other-settings", "orchestrator", "application", "flux"],
 )
-def test_verify_assumes_two_management_clusters_if_an_object_that_must_be_unique_is_deployed_twice(
+def test_verify_infers_two_management_clusters_if_two_gitops_trees_each_deploy_the_same_cluster(
     kind: str, each: str, more: dict[str, str], expected: bool, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": each for side in SIDES}
@@ -56,7 +56,7 @@ def test_verify_assumes_two_management_clusters_if_an_object_that_must_be_unique
 
 
 @pytest.mark.parametrize("kind", ["argo", "flux"])
-def test_verify_assumes_two_management_clusters_if_two_top_level_applications_have_the_same_name(
+def test_two_root_applications_with_the_same_name_are_assumed_to_be_in_different_management_clusters(
     kind: str, tmp_path: Path
 ) -> None:
     files = {f"clusters/{side}/all.yaml": POOL for side in SIDES}
@@ -116,7 +116,7 @@ def test_folder_shared_by_two_clusters_is_applied_once_to_each(tmp_path: Path) -
     assert not twice(tmp_path), "it may be a third cluster"
 
 
-def test_verify_assumes_one_management_cluster_if_one_of_two_top_level_kustomizations_is_suspended(
+def test_suspended_flux_kustomization_is_not_mistaken_for_a_second_management_cluster(
     tmp_path: Path,
 ) -> None:
     """A suspended Flux Kustomization is assumed to be superseded by the one beside it, in the same cluster."""
@@ -147,7 +147,7 @@ def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_firs
     assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/clusters/south/kustomization.yaml")
 
 
-def test_two_root_applications_that_include_different_files_of_a_folder_are_treated_as_separate_clusters(
+def test_verify_infers_two_management_clusters_if_two_top_level_applications_include_different_files(
     tmp_path: Path,
 ) -> None:
     files = {f"clusters/{side}.yaml": CLUSTER for side in SIDES}
@@ -156,7 +156,7 @@ def test_two_root_applications_that_include_different_files_of_a_folder_are_trea
     assert not twice(written(tmp_path, files))
 
 
-def test_two_applications_that_apply_the_same_objects_are_not_reported_if_they_have_the_same_name(
+def test_objects_are_not_reported_as_duplicates_if_both_applications_that_apply_them_have_the_same_name(
     tmp_path: Path,
 ) -> None:
     files = {"roots/a.yaml": application("lab"), "roots/b.yaml": application("b", "path: apps")}

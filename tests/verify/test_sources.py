@@ -29,7 +29,7 @@ def problems(sources: Sources) -> list[tuple[int, str, str]]:
         ("a: 1\na: 2\n", 2, "error"),
     ],
 )
-def test_yaml_error_is_a_warning_only_on_a_line_with_template_syntax(
+def test_yaml_error_is_downgraded_to_a_warning_if_its_line_contains_template_syntax(
     text: str, line: int, level: str, tmp_path: Path
 ) -> None:
     """A YAML error on a line with `{{ }}` may vanish when the template is rendered. One on another line will not."""

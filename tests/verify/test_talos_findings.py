@@ -45,7 +45,7 @@ def test_talos_version_mismatch_is_reported_once_even_if_the_config_template_exi
     assert [each.object for each in ruled(tmp_path, files, versions)] == ["MachineDeployment default/homelab-workers"]
 
 
-def test_patch_with_invalid_yaml_is_reported_in_full_and_hides_no_other_finding(tmp_path: Path) -> None:
+def test_invalid_yaml_is_reported_both_inside_a_talos_patch_and_later_in_the_same_file(tmp_path: Path) -> None:
     """A valid Talos patch after the invalid one gives no finding, and invalid YAML later in the
     file is still reported.
     """

@@ -153,7 +153,7 @@ def test_missing_cluster_class_or_one_with_patches_gives_a_warning_that_explains
     assert all(why in each.text and "made from a ClusterClass, and " in each.text for each in found)
 
 
-def test_a_class_may_be_in_another_namespace_with_its_templates(tmp_path: Path) -> None:
+def test_verify_finds_a_cluster_class_and_its_templates_in_another_namespace_than_the_cluster(tmp_path: Path) -> None:
     away = {path: text.replace("namespace: default", "namespace: classes") for path, text in TREE.items()}
     away["lab.yaml"] = CLUSTER
     assert {each.rule for each in ruled(tmp_path, away, unread)} == {"unread"}
@@ -165,7 +165,7 @@ def test_a_class_may_be_in_another_namespace_with_its_templates(tmp_path: Path) 
         written(tmp_path, away)
 
 
-def test_rollout_field_of_cluster_replaces_the_whole_rollout_field_of_class(tmp_path: Path) -> None:
+def test_rollout_settings_of_a_cluster_replace_those_of_its_cluster_class_without_merging(tmp_path: Path) -> None:
     """If the Cluster sets only `rollout.after`, the class's strategy is dropped too, and the pool surges."""
     dated = changed("lab.yaml", "class: small\n      - name: two", "class: small\n        rollout: {after: '2026-01-01T00:00:00Z'}\n      - name: two")  # fmt: skip
     found = ruled(tmp_path, TREE | dated, pools)
@@ -218,7 +218,9 @@ def test_v1beta1_machine_health_check_fields_are_validated(tmp_path: Path) -> No
     assert len(ruled(tmp_path, {"lab.yaml": off}, health_checks)) == 1
 
 
-def test_control_plane_health_check_is_validated_only_if_class_has_machine_infrastructure(tmp_path: Path) -> None:
+def test_verify_ignores_a_control_plane_health_check_if_the_cluster_class_lacks_machine_infrastructure(
+    tmp_path: Path,
+) -> None:
     check = f"  controlPlane:\n    healthCheck: {{{SHORT}}}\n"
     files = changed("class.yaml", "  controlPlane:\n", check)
     (found,) = ruled(tmp_path, TREE | files, health_checks)
@@ -277,7 +279,7 @@ KUBEADM = {
     ],
     ids=["new-name", "same-content", "content-not-here", "nothing", "refused", "in-place", "version", "versions-at-once", "domain-of-class", "domain", "date", "one-pool", "new-pool"],
 )  # fmt: skip
-def test_class_or_topology_change_that_rolls_out_several_pools_at_once_is_reported(
+def test_verify_reports_a_cluster_class_or_topology_change_that_rolls_out_several_pools_at_once(
     before: dict[str, str], after: dict[str, str], line: str, tmp_path: Path
 ) -> None:
     found = list(rolled(tmp_path, before, after))
@@ -291,7 +293,7 @@ def test_class_or_topology_change_that_rolls_out_several_pools_at_once_is_report
 
 
 @pytest.mark.thorough
-def test_no_parallel_rollout_is_reported_if_rollout_after_is_unchanged_or_upgrade_concurrency_is_one(
+def test_verify_reports_a_parallel_rollout_for_a_changed_rollout_after_date_but_not_an_unchanged_one(
     tmp_path: Path,
 ) -> None:
     """An existing `rollout.after` starts no rollout, and an upgrade concurrency of 1 upgrades one pool at a time."""

@@ -58,7 +58,7 @@ def test_generated_object_has_the_file_and_line_of_its_generator_entry() -> None
         ("replace", ["x"], {"b": "2"}),
     ],
 )
-def test_generator_behavior_creates_merges_or_replaces_an_object(
+def test_behavior_field_decides_whether_a_generator_creates_merges_or_replaces_a_config_map(
     behavior: str, there: list[str], data: dict[str, str]
 ) -> None:
     items = [item("ConfigMap", "other", data={"c": "3"}), *(item("ConfigMap", name, data={"a": "1"}) for name in there)]
@@ -105,7 +105,7 @@ def test_duplicate_object_is_kept_once_and_reported_with_first_location() -> Non
         (item("ClusterRole", version="rbac.authorization.k8s.io/v1"), {"name": "x"}, False),
     ],
 )
-def test_namespace_transformer_sets_the_namespace_and_records_objects_whose_namespace_it_overrode(
+def test_kustomize_namespace_transformer_records_each_object_that_it_moves_out_of_another_namespace(
     thing: Object, after: dict[str, str], told: bool
 ) -> None:
     (found,), moves = transforms.moved([thing], Node("lab", THERE))
@@ -116,7 +116,9 @@ def test_namespace_transformer_sets_the_namespace_and_records_objects_whose_name
 @pytest.mark.parametrize(
     ("kind", "name"), [("Pool", "a-x-b"), *((kind, "x") for kind in sorted(transforms.NOT_RENAMED))]
 )
-def test_name_prefix_and_suffix_apply_except_to_exempt_kinds(kind: str, name: str) -> None:
+def test_name_prefix_and_suffix_apply_to_all_kinds_except_crds_api_services_and_namespaces(
+    kind: str, name: str
+) -> None:
     found = transforms.renamed(item(kind), "a-", "-b")
     assert found.name == name
     assert ("", "x") in {*found.names, (found.namespace, found.name)}
@@ -161,7 +163,7 @@ POOL = {"apiVersion": "g.io/v1", "kind": "Pool"}
         ({"allowKindChange": True}, {"name": "y"}, ("Other", {"name": "x"})),
     ],
 )
-def test_targeted_merge_patch_changes_name_or_kind_only_if_options_allow(
+def test_merge_patch_changes_a_name_or_kind_only_with_allow_name_change_or_allow_kind_change(
     options: Any, metadata: dict[str, Any], after: tuple[str, Any]
 ) -> None:
     patch = entry({"apiVersion": "v9", "kind": "Other", "metadata": metadata})
@@ -200,7 +202,7 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_numeric_annotation_in_a_patch_becomes_a_string_but_a_label_does_only_if_the_patch_has_a_target(
+def test_patch_without_a_target_converts_numeric_annotations_to_strings_but_not_numeric_labels(
     target: Any, labels: Any
 ) -> None:
     patch = entry(

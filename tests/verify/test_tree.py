@@ -67,7 +67,7 @@ def unnamed(reached: bool) -> list[Row]:
     ]
 
 
-def test_every_folder_counts_as_deployed_if_no_application_deploys_cluster_api_objects(
+def test_verify_assumes_that_every_folder_is_deployed_if_no_application_deploys_cluster_api_objects(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     """Unrendered templates never count as deployed.
@@ -85,7 +85,7 @@ def test_every_folder_counts_as_deployed_if_no_application_deploys_cluster_api_o
     assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
-def test_folder_that_no_application_refers_to_counts_as_undeployed_if_an_application_deploys_a_cluster(
+def test_unreferenced_folder_counts_as_not_deployed_in_a_repository_whose_cluster_argo_cd_deploys(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     """The folder that holds the top-level Application still counts as deployed, because it is bootstrapped manually."""
@@ -100,7 +100,7 @@ def test_folder_that_no_application_refers_to_counts_as_undeployed_if_an_applica
     assert [(each.reached, len(each.subjects), len(each.appliers)) for each in parts] == [(True, 2, 6), (False, 4, 6)]
 
 
-def test_kustomization_in_the_top_folder_is_loaded_and_covers_its_subfolders(
+def test_kustomization_in_the_top_folder_prevents_loading_an_unlisted_file_in_a_subfolder(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     tree = loaded({"kustomization.yaml": "resources: [w.yaml]\n", "w.yaml": pool("w"), "x/unlisted.yaml": pool("x")})
@@ -180,7 +180,7 @@ def test_reference_by_name_prefers_an_object_that_is_deployed_together_with_the_
     assert tree.meant(one, "y", lambda _: True) == []
 
 
-def test_reference_prefers_the_object_in_the_same_cluster() -> None:
+def test_reference_by_name_resolves_to_the_object_in_the_same_cluster_if_several_clusters_have_one() -> None:
     item = Object(node({"kind": "A", "metadata": {"name": "x"}}, Place("f", 1)))
     north, south = (Applier(realm, Engine.UNKNOWN, [Build(realm, [item])], realm=realm) for realm in ("n", "s"))
     beside, third = (Applier(realm, Engine.UNKNOWN, [], realm=realm) for realm in ("s", "t"))

@@ -36,7 +36,7 @@ TREES: dict[str, tuple[dict[str, str], dict[str, str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_unreferenced_folders_that_define_the_same_cluster_api_object_are_verified_separately(
+def test_two_unreferenced_folders_are_treated_as_separate_deployments_if_they_define_the_same_object(
     case: str, tmp_path: Path
 ) -> None:
     files, expected = TREES[case]

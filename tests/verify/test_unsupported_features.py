@@ -63,7 +63,7 @@ def test_kustomize_name_prefix_is_reported_as_unsupported_if_a_base_has_custom_t
     assert [each.text for each in build.problems] == [f"with `configurations`, namePrefix {ANY_FIELD}"]
 
 
-def test_verify_reports_each_kustomize_transformer_that_a_custom_configuration_changes_as_unsupported(
+def test_verify_reports_kustomize_transformers_as_unsupported_if_they_have_a_custom_configuration(
     tmp_path: Path,
 ) -> None:
     own = "configurations: [of-replicas.yaml, of-labels.yaml]\ncrds: [w.yaml]\n"

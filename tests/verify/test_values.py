@@ -55,7 +55,7 @@ def test_yaml_nodes_built_from_python_data_all_get_the_given_file_and_line() -> 
     assert {node.place, node.entries()["c"].place, inner.place} == {HERE}
 
 
-def test_nearest_returns_the_deepest_existing_yaml_node_on_a_path_and_the_rest_of_the_path() -> None:
+def test_looking_up_a_missing_yaml_path_returns_the_deepest_existing_node_and_the_remaining_keys() -> None:
     found, rest = NODE.nearest("a", "b", 2, "d", "e")
     assert (found.plain(), rest) == ({"c": 1}, ("d", "e"))
     assert NODE.nearest("a", "b", 0)[1] == ()

@@ -138,7 +138,7 @@ TALOS = ("controlplane.cluster.x-k8s.io", "TalosControlPlaneTemplate")
         (1, "templateRef", (TALOS[0], "RKE2ControlPlaneTemplate"), "", {"unread"}),
     ],
 )
-def test_verify_reads_control_plane_size_from_the_topology_and_strategy_from_the_cluster_class_template(
+def test_verify_checks_the_size_and_rollout_strategy_of_a_control_plane_defined_by_a_cluster_class(
     replicas: object, reference: str, kind: tuple[str, str], strategy: str, expected: set[str], tmp_path: Path
 ) -> None:
     text = CLASSY_CONTROL_PLANE.format(replicas, reference, *kind, strategy)

@@ -23,7 +23,7 @@ OTHER = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {{name: {0}, namespace
     ],
     ids=["somebody's", "the-orchestrator's", "a-cluster", "there-already"],
 )
-def test_verify_rejects_a_kustomize_namespace_override_only_for_cluster_api_objects_and_this_tools_own(
+def test_kustomize_may_not_override_the_namespace_of_cluster_api_objects_or_capi_rollout_objects(
     item: str, expected: list[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = {"x/kustomization.yaml": "resources: [x.yaml]\nnamespace: b\n", "x/x.yaml": item}
@@ -59,14 +59,14 @@ def test_verify_warns_about_a_cluster_manifest_that_its_kustomization_omits_unle
         ({"by.yaml": flux("x", "./lab", source="kind: OCIRepository, name: x") + flux("y", "./gone")}, "flux "),
     ],
 )
-def test_cluster_class_or_source_outside_the_repository_gives_a_warning_with_a_command_to_inspect_it(
+def test_verify_warns_about_manifests_that_it_cannot_read_and_suggests_a_command_to_inspect_them(
     files: dict[str, str], command: str, tmp_path: Path
 ) -> None:
     (found,) = (each for each in report(written(tmp_path, KUSTOMIZED | files)).findings if each.rule == "unread")
     assert (found.level, command in found.next) == (Level.WARNING, True)
 
 
-def test_object_applied_by_two_applications_is_reported_once_naming_both(tmp_path: Path) -> None:
+def test_verify_reports_one_error_if_two_applications_apply_the_same_object(tmp_path: Path) -> None:
     files = {"lab/a.yaml": CLASSY, "by.yaml": application("first") + application("second")}
     (found,) = texts(written(tmp_path, files), "twice")
     assert "Application argocd/second: applies Cluster classy, which Application first applies too" in found
@@ -81,7 +81,7 @@ def test_object_defined_in_two_files_is_reported_as_a_duplicate_in_the_second_fi
     assert f"is also in {tmp_path}/a.yaml:1" in found
 
 
-def test_two_manifests_are_not_duplicates_if_their_shared_name_is_an_unsubstituted_variable(
+def test_verify_does_not_report_two_manifests_as_duplicates_if_their_name_is_a_placeholder(
     tmp_path: Path,
 ) -> None:
     template = CLASSY.replace("classy", "'${CLUSTER_NAME}'")

@@ -162,7 +162,10 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
 
 
 def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[tuple[Kind, str, str]]:
-    """Yield the ConfigMap of each workflow controller. Errors are skipped here, because the checks report them."""
+    """Yield the kind, namespace and name of each Argo workflow controller's ConfigMap.
+
+    An unreadable or malformed Deployment is skipped, because a `doctor` check reports that error later.
+    """
     for deployment in () if isinstance(deployments, KubeError) else deployments:
         with suppress(Malformed):
             if container_of(deployment, IMAGE):

@@ -103,9 +103,9 @@ def _files(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
 
 
 def _within_limits(files: list[tuple[str, list[Manifest]]]) -> list[tuple[str, list[Manifest]]]:
-    """Return `files`, or raise SiteError if an object is too large.
+    """Return `files` unchanged, or raise SiteError if a Kubernetes object in them is too large.
 
-    Pools are checked separately, by the size of their Talos patches.
+    The size of each pool's Talos patches is checked elsewhere.
     """
     errors = [
         f"{ROOT / path}: {each['kind']} {each['metadata']['name']} {why}"

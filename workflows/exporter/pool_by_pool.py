@@ -13,14 +13,15 @@ CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
 
 
 def pools(site: Site) -> list[str]:
-    """Return the names of the exported pools."""
+    """Return the names of the control planes and worker pools for which `export` generates manifests."""
     exported = [cluster for cluster in site.clusters if cluster.overlay and cluster.control_plane]
     return [pool.name for each in exported for pool in (each.control_plane, *each.workers) if pool]
 
 
 def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
-    """Yield the file changes reduced to the YAML documents of one pool, leaving the other pools' documents as they are
-    on disk.
+    """Yield the file changes that export only `pool`.
+
+    In each file, only that pool's YAML document is updated. The documents of the other pools stay as they are on disk.
     """
     for change in changes:
         if change.path.name in CLUSTER_FILES and change.new is not None:

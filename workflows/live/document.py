@@ -149,7 +149,10 @@ def document(now: Situation) -> Status:
 
 
 def _machines(poll: Poll) -> Iterable[Machine]:
-    """Return the machines. In enforce mode, outdated ones are listed in rollout order."""
+    """Return the polled machines in the order in which `status` lists them.
+
+    In enforce mode, the outdated machines are sorted in the order in which they will be replaced.
+    """
     pools = pools_in_order(poll) if poll.snapshot.gate else ()
     turn = {m.uid: place for place, m in enumerate(m for pool in pools for m in in_order(poll.snapshot, pool))}
     return sorted(poll.machines, key=lambda machine: turn.get(machine.uid, -1))

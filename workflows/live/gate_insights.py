@@ -31,8 +31,8 @@ _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(rf"(?:(?:kubectl|talosctl) |{OWN_COMMAND})[^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
 """Regex that extracts a suggested kubectl, talosctl or capi-rollout command from a rule's message.
 
-A command does not match if a quotation mark follows it anywhere in the message. This keeps text that the message quotes
-from an annotation from being mistaken for a command.
+A message may quote an annotation, and that quoted text must never be offered as a command. So a command matches only if
+no quotation mark follows it anywhere in the message.
 """
 
 

@@ -36,7 +36,8 @@ UNWATCHED = timedelta(minutes=2)
 A run renews the Lease every 15 s. The rest of the time allows for a pod restart.
 """
 SETTLES = timedelta(minutes=1)
-"""How long after a machine's Ready condition changes `status` holds back its notice that the control plane is blocked.
+"""The time that `status` waits after a machine's Ready condition changes, before it reports the control plane as
+blocked.
 
 The delay avoids a false alarm: the Talos provider can take up to 30 s to find a new etcd member after its Node is
 Ready.

@@ -33,7 +33,10 @@ It returns why the policy is not in effect, or None if it is.
 
 
 class Liveness(StrEnum):
-    """The result of a dry-run test of whether the gate's admission policy is active."""
+    """Whether the gate's admission policy is active.
+
+    This is tested by sending a dry-run write that an active policy rejects.
+    """
 
     LIVE = "live"
     DOWN = "down"
@@ -128,7 +131,11 @@ def _of_template(cluster: ManagementCluster, namespace: str, asked: Parameters) 
 
 
 def prove(cluster: ManagementCluster, namespace: str, name: str, send: Probe = probe) -> Proof:
-    """Probe a Cluster's gate with a dry run, which needs `update` on rolloutpermits/status and stores nothing."""
+    """Check whether the admission policy of a Cluster's gate is active, by sending a dry-run write to its
+    RolloutPermit.
+
+    Nothing is stored, but the caller needs the `update` permission on rolloutpermits/status.
+    """
     for _ in range(PROBES):
         try:
             why = send(cluster, read_gate(cluster, namespace, name))

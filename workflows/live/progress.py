@@ -120,7 +120,7 @@ def usual_time(usual: Paces, machine: Machine) -> timedelta | None:
 
 
 class Delay(StrEnum):
-    """Whether a machine takes longer than it should."""
+    """How far a machine's progress is behind what is expected: not at all, slow or stalled."""
 
     NONE = ""
     SLOW = "slow"

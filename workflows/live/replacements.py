@@ -23,9 +23,9 @@ from workflows.live.situation import Situation
 def replacements_of(now: Situation) -> tuple[Replacement, ...]:
     """Return the unfinished machine replacements, oldest first.
 
-    They are inferred from the cluster's state. The replacement records in the RolloutPermit are also used, and take
-    precedence, in two cases: an active run is keeping them up to date, or the CLI could not read the configured soak
-    times and checks.
+    They are inferred from the cluster's state. In two cases, the replacements stored in the RolloutPermit are added.
+    One is that an active run is keeping them up to date; its stored reason for waiting is then shown. The other is that
+    the CLI could not read the configured soak times and checks.
     """
     found = {each.name: each for each in open_replacements(now.poll)}
     if now.is_supervised or not now.mode.from_template:
@@ -67,7 +67,8 @@ def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
 def holding_back(poll: Poll, turn: Turn) -> Replacement | None:
     """Return the unfinished machine replacement that blocks the pool's next removal, or None.
 
-    The CLI works this out itself, because the run does not always store that replacement among its reasons for waiting.
+    A run stores the reasons why it waits, but they do not always name this replacement. So the CLI has to find it
+    itself.
     """
     removals = (each for each in turn.allowed if each.loss is not Loss.NOTHING)
     return next((record for each in removals for record in holding(poll, turn.pool, each)), None)

@@ -91,9 +91,10 @@ class Run:
 
     @property
     def has_pod(self) -> bool:
-        """Return True unless the run is suspended with no pod left to monitor the cluster.
+        """Return whether the run keeps a pod that monitors the cluster.
 
-        Only the WorkflowTemplates of earlier releases suspend a run without such a pod.
+        False only for a run that is suspended without such a pod, which happens only with the WorkflowTemplates of
+        earlier releases.
         """
         return self.suspension is None or self.suspension.watched
 

@@ -71,11 +71,9 @@ class Situation:
     """The runs that wait behind `run`."""
     mode: Mode = field(default_factory=Mode)
     proof: Proof | None = None
-    """The result of testing with a dry-run request whether the gate's admission policy is in effect. None in watch
-    mode.
+    """The result of a dry-run request that tests whether the gate's admission policy is in effect. None in watch mode.
 
-    If the policy is not in effect, the snapshot treats the gate as not installed (`missing`), so that no rule relies on
-    it.
+    If the policy is not in effect, the snapshot marks the gate as not installed, so that no rule relies on it.
     """
 
     @cached_property
@@ -220,14 +218,13 @@ def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run
 
 
 def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Return the run state with a new baseline of each pool's spec. Later spec changes are detected against this
-    baseline.
+    """Return the run state with each pool's current spec saved as the baseline for detecting later spec changes.
 
-    Unlike a run, the CLI keeps watching after a pool is added or scaled up. The pool's baseline is updated only once
-    all its replicas are Ready. Until then, the added machines are allowed to be down.
+    Unlike a run, the CLI keeps watching after a pool is added or scaled up. A pool's spec is saved only once all its
+    replicas are Ready, so that the added machines may be down until then.
 
-    At the `first` poll, a pool without a baseline gets one at once and does not count as added. This is needed because
-    the state may come from a run that covered only some pools.
+    At the `first` poll, the state may come from a run that covered only some pools. The specs of the other pools are
+    then saved at once, so that they are not mistaken for newly added pools.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -266,11 +263,10 @@ def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunSta
 
 
 def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
-    """Return the run state with a `suspended` entry in `waits` for each gated pool, if the run's Workflow is suspended
-    in Argo.
+    """Return the run state, updated to show whether the run's Workflow is currently suspended in Argo.
 
-    Any `suspended` entries that were stored in the Lease are dropped. They are unreliable, because the run writes them
-    with a delay, and not at all while it has no pod.
+    If it is, each gated pool gets a `suspended` reason in `waits`. Such reasons that were read from the Lease are
+    always dropped as unreliable: the run writes them with a delay, and not at all while it has no pod.
     """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")

@@ -17,9 +17,9 @@ from workflows.live.replacements import close_commands
 
 
 def check_insight(poll: Poll, finding: Finding) -> Insight | None:
-    """Return a `status` warning if the finding reports an urgent or overdue wait, otherwise None.
+    """Return a `status` warning if the finding is about a delay that is urgent or has lasted too long, otherwise None.
 
-    The wait is either for a health check, or a deadlock between the control plane and the workers.
+    Such a delay is caused by a health check, or by a deadlock between the control plane and the workers.
     """
     waits = (*poll.memory.waits, *(each for turn in plan(poll) for each in turn.waits))
     wait = next((each for each in waits if _is_about(finding, each)), None)

@@ -1,4 +1,4 @@
-"""Read the parameters that the applied WorkflowTemplate gives the runs of a cluster."""
+"""Read a cluster's run parameters from the WorkflowTemplate that is installed in the management cluster."""
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress

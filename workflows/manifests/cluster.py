@@ -1,7 +1,8 @@
-"""The overlay of one cluster: TalosConfigTemplates, MachineDeployments and the TalosControlPlane, in sync waves.
+"""Generate one cluster's manifests: TalosConfigTemplates, MachineDeployments and the TalosControlPlane.
 
-If a commit changes all of them, the workers' objects are applied before the TalosControlPlane's update starts the run.
-The strategies suit a cluster without a spare machine: delete the old machine first, one at a time.
+Argo CD sync waves apply the workers' objects first and the TalosControlPlane last, because its update starts the run.
+The rollout strategies suit a cluster without a spare machine: they replace one machine at a time, and delete the old
+one first.
 """
 
 import hashlib

@@ -118,7 +118,8 @@ class Retry(_Part):
 class Trigger(_Part):
     """An Argo Events Sensor trigger.
 
-    It deliberately has no dead-letter trigger (`dlqTrigger`), because every duplicate event would set that off.
+    It deliberately has no dead-letter trigger (`dlqTrigger`). A duplicate event is harmless but fails to create its
+    Workflow, so each one would fire the dead-letter trigger.
     """
 
     at_least_once: Literal[True] = True

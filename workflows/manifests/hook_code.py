@@ -118,7 +118,10 @@ def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
 
 
 def _unwrapped(found: Any) -> Any:
-    """Return the Script of a `@script` function, which Hera keeps only in a closure."""
+    """Return the Hera Script object behind a function that is decorated with `@script`.
+
+    Hera does not expose that object, so it is taken from the function's closure.
+    """
     if not (inspect.isfunction(found) and hasattr(found, "wrapped_function")):
         return found
     cells = (cell.cell_contents for cell in found.__closure__ or ())

@@ -118,7 +118,10 @@ def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
 
 
 def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
-    """Return the source without its decorator. It is not regenerated, so comments and formatting stay."""
+    """Return the hook function's source code without its decorator, and its syntax tree.
+
+    The source is copied from the file, so its comments and formatting are kept.
+    """
     try:
         lines, _ = inspect.getsourcelines(function)
         wrapper = ["if True:\n"] if lines[0][0].isspace() else []

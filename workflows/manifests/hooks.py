@@ -16,8 +16,9 @@ from workflows.site.hook_levels import unprepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 
 ENCODED = "rollout-values"
-"""The name of the Argo input parameter that carries all of a hook's input values as base64, which neither Argo nor
-Kubernetes rewrites.
+"""The name of the Argo input parameter that carries all of a hook's input values.
+
+The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
 """
 
 _CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"

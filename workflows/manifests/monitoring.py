@@ -150,8 +150,10 @@ def _unless_queued(site: Site) -> str:
 def _waiting(site: Site) -> str:
     """Return a PromQL query that selects the Leases of runs that are in their `wait` step.
 
-    Such a run renews its Lease, but does not count toward `maxConcurrentClusters`. The query joins Leases to pods by
-    Workflow name: a Lease's holder is NAMESPACE/WORKFLOW/UID, and Argo names a pod WORKFLOW-TEMPLATE-HASH.
+    Such a run renews its Lease, but does not count toward `maxConcurrentClusters`.
+
+    The query matches each Lease to a running `wait` pod by the Workflow's name. That name is part of both the Lease's
+    holder (NAMESPACE/WORKFLOW/UID) and the pod's name (WORKFLOW-TEMPLATE-HASH).
     """
     namespace, pod = site.argo.namespace, f"(.+)-{WAIT}-[0-9]+"
     holders = f'kube_lease_owner{{lease=~"{lease_name(".+")}"}}'

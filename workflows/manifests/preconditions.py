@@ -49,11 +49,10 @@ def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
 
 
 def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
-    """Yield the RBAC rules, each with its namespace, that the `hosts` precondition needs to list Sidero or Metal3
-    bare-metal hosts.
+    """Yield (namespace, RBAC rule) for each permission that the `hosts` precondition needs to list bare-metal hosts.
 
-    Sidero's rules are cluster-wide, because MetalMachines of every namespace compete for its Servers. The runner's own
-    Role already covers Metal3Machines.
+    For Sidero, the permissions are cluster-wide, because MetalMachines of every namespace compete for the same Servers.
+    For Metal3, only BareMetalHosts are added, because the runner's own Role already covers Metal3Machines.
     """
     kinds = {(each.group, each.machines) for each in cluster.infrastructure}
     if (INFRASTRUCTURE, "MetalMachine") in kinds:

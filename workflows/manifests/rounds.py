@@ -17,10 +17,10 @@ _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
 _PREFIX = "inputs.parameters.id + ' '"
 _LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""The Argo expression for the iteration count of the `withSequence` loop that handles one machine per iteration.
+"""The Argo expression for the length of the `withSequence` loop over the machines to replace.
 
-The count is not known in advance. It starts at 1, and each iteration that finds a machine to replace raises it by one.
-This works because Argo evaluates the expression again at each reconciliation.
+The number of machines is not known in advance. So the length starts at 1, and grows by one whenever an iteration finds
+a machine to replace. This works because Argo evaluates the expression again at each reconciliation.
 """
 
 
@@ -74,8 +74,8 @@ def _machine(site: Site, found: list[str]) -> Steps:
     def hooks(phase: Phase, after: Stage) -> None:
         """Add the Argo step that runs the hooks of `phase`, such as `beforeMachine`.
 
-        `after` names the preceding step, whose output holds the values to pass to the hooks. If that step did not run,
-        the values come from the input parameters of the enclosing template.
+        The hooks get their arguments from the output of the preceding step, which `after` names. If that step did not
+        run, they get them from the enclosing template's input parameters.
         """
         call = output_of(after, phase.template)
         if phase in _BEFORE:

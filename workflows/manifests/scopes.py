@@ -1,7 +1,8 @@
 """The Argo templates that roll out the control plane or the workers in enforce mode.
 
-One step grants the permits. In parallel, other steps run each machine's hooks and display its progress in the Argo UI.
-The templates also queue for the `maxConcurrentClusters` semaphore, and wait for things such as approvals.
+One step grants the permits to remove machines. In parallel, other steps run each machine's hooks and display its
+progress in the Argo UI. Further steps make the run wait, such as for an approval or for the `maxConcurrentClusters`
+semaphore.
 """
 
 from dataclasses import dataclass
@@ -136,8 +137,9 @@ def waiting(site: Site) -> Steps:
     """Return the Argo template for a run that is waiting, for example for an approval.
 
     It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.
-    If the approval is no longer needed, the pod must end the Suspend step, but pods may not modify the Workflow. So the
-    pod sets a global output parameter, and the Suspend step's `duration` expression then evaluates to zero.
+
+    If the approval is no longer needed, the pod ends the Suspend step. Pods may not modify the Workflow, so it does
+    this by setting a global output parameter that makes the Suspend step's `duration` zero.
     """
     released = output(RELEASED, "")
     released.global_name = RELEASED

@@ -41,8 +41,10 @@ def are_separate(site: Site) -> bool:
 
 
 def in_template(site: Site) -> str:
-    """Return the settings YAML that the WorkflowTemplate passes to every step as the `siteValues` input, or "" if there
-    are no settings.
+    """Return the YAML with the config file's run parameters, which the WorkflowTemplate passes to every step as the
+    `siteValues` input.
+
+    Return "" if there are none.
     """
     return of_unlisted(site)["siteValues"] if are_separate(site) else site_values(site)
 

@@ -23,8 +23,8 @@ Argo Events passes it to its pod as base64 in one environment variable, which Li
 SETTINGS = 32 * KIB
 """The size limit for one cluster's run parameters.
 
-Argo passes a step's inputs to its pod in one environment variable of limited size. The parameters take more than twice
-their own size there, because they appear twice, once with doubly escaped quotes.
+Argo passes all of a step's inputs to its pod in one environment variable of limited size. That variable holds two
+copies of the parameters, and escaped quotes make one copy even larger.
 """
 EXPRESSION = 100_000
 """Maximum length of one CEL expression, in characters."""

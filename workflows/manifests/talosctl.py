@@ -31,7 +31,9 @@ def image(site: Site) -> str | None:
 
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:
-    """Return the WorkflowTemplate with the sidecar in each step that evaluates preconditions."""
+    """Return the WorkflowTemplate with a sidecar that provides `talosctl` added to each step that evaluates
+    preconditions.
+    """
     if (reference := image(site)) is None:
         return template
     steps = [_with_sidecar(each, reference) if _evaluates(each) else each for each in template["spec"]["templates"]]

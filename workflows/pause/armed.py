@@ -55,7 +55,10 @@ def to_pause(poll: Poll) -> tuple[Pool, ...]:
 
 
 def _is_seen(counts: Counts, poll: Poll) -> bool:
-    """Return whether too many machines are certainly down. False if any of them has a stale or missing Node status."""
+    """Return whether more machines are down than the budget allows.
+
+    False if any of them has a stale or missing Node status.
+    """
     return any(over_budget(counts, poll)) and not any(map(is_hidden, (*counts.not_ready, *counts.deleting)))
 
 

@@ -1,7 +1,7 @@
-"""Pause pools, their MachineSets and their updating Machines, and undo only the pauses that the `brake` command set.
+"""Pause and unpause pools, their MachineSets and any Machines that are being updated in place.
 
-Cluster API ignores the value of the paused annotation, so `brake` uses the value to record who set it. That record
-disappears when the annotation is removed or overwritten.
+Only pauses that the `brake` command set are undone. To recognize them, `brake` writes the user's name into the value of
+the paused annotation, which Cluster API ignores. The name is lost if the annotation is removed or overwritten.
 """
 
 import time

@@ -59,7 +59,7 @@ class Ahead:
     commits: str = ""
     """The git range that `plan` previews, as if its commits were already applied. Empty if there is none."""
     written: tuple[Insight, ...] = ()
-    """Problems found in the manifests of the git range that is being previewed."""
+    """The problems that `plan` found in the manifests of the commits that it is previewing."""
     elsewhere: tuple[str, ...] = ()
     """The pools of other Clusters that are also changed by the commits being previewed."""
     credential_ends: datetime | None = None

@@ -12,7 +12,10 @@ NEW_VERSION = "topology.version"
 
 
 def of_class(now: Seen, was: Seen) -> list[Change]:
-    """Return the changes to a Cluster's ClusterClass pools. Empty if it has no ClusterClass. Raises Malformed."""
+    """Return how a commit changes the pools that a Cluster gets from its ClusterClass.
+
+    Empty if the Cluster has no ClusterClass. Raises Malformed.
+    """
     made = {item.name: item for item, _ in rolling(now, was)} | _pools(now)  # the latter have their strategies
     reasons: dict[str, list[str]] = {}
     for item, why in _rolling(now, was):
@@ -38,9 +41,10 @@ def _pools(seen: Seen) -> dict[str, Object]:
 
 
 def _rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, str]]:
-    """Yield each pool that rolls out, with the reason.
+    """Yield each pool of a ClusterClass-based Cluster whose machines a commit replaces, with the reason.
 
-    A new Kubernetes version affects all pools, one after another.
+    `was` and `now` are the Cluster before and after the commit. A new Kubernetes version affects all pools, one after
+    another.
     """
     version, before = now.version.value, was.version.value
     if now.cluster.root.at(*topology.TOPOLOGY) and version != before:

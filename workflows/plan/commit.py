@@ -36,7 +36,10 @@ class Removal:
     machines: int | None
     """The pool's current number of machines. None if its manifest leaves that to an autoscaler."""
     remaining: int | None
-    """The number of machines that will remain. None if the pool is dropped from the manifests but not pruned."""
+    """The number of machines that will remain.
+
+    None if the commit removes the pool's manifest, but Argo CD or Flux will not delete (prune) the pool.
+    """
     why: str
     whole: bool = False
     """True if the pool itself is deleted, not just scaled down."""

@@ -156,7 +156,7 @@ class Commits(Document):
 
     commits: str
     exit: int
-    """The exit code, which is 3 if the rollout is not feasible."""
+    """The exit code of the `plan` command. It is 3 if the rollout is not feasible."""
     clusters: tuple[Plan, ...]
     """The clusters that have machines to replace or remove."""
     insights: tuple[Insight, ...]
@@ -182,9 +182,10 @@ def of_files(files: Files) -> Commits:
 
 
 def _held_scopes(place: Place, files: Files) -> list[Scope]:
-    """Return the scope (control plane or workers) of each change to this cluster that would have to wait for a permit.
+    """Return which parts of this cluster (control plane or workers) the commits change in a way that needs a permit.
 
-    Rollouts and control-plane scale-downs need a permit. Deleting a whole pool does not.
+    The list has one entry for each such change. Rollouts and control-plane scale-downs need a permit. Deleting a whole
+    pool does not.
     """
     shrunk = (each for each in files.removed.get(place, ()) if each.remaining and each.scope is Scope.CONTROL_PLANE)
     pools: list[Pool | Removal] = [*(each.pool for each in files.rolled.get(place, ())), *shrunk]

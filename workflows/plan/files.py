@@ -89,9 +89,9 @@ class Files:
     cluster.
     """
     parameters: dict[Place, Mapping[str, str]] = field(default_factory=dict)
-    """The run parameters of each cluster that rolls out.
+    """The run parameters of each cluster that the commits would roll out.
 
-    They are empty if the repository does not apply the WorkflowTemplate.
+    A cluster's parameters are empty if the repository does not deploy this tool's WorkflowTemplate.
     """
 
     def is_exempt(self, place: Place, scope: Scope, pool: str) -> bool:
@@ -156,11 +156,10 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
-    """Return the changed MachineDeployments whose rollout strategy is unsupported, provided that other pools changed
-    too.
+    """Return the changed MachineDeployments that a run rejects only after it has rolled out the other changed pools.
 
-    In enforce mode, a run rolls out those other pools first, and only then rejects these MachineDeployments. Empty if
-    there is no other changed pool to roll out.
+    In enforce mode, this happens to MachineDeployments whose rollout strategy is unsupported. Empty if there is no
+    other changed pool to roll out.
     """
     ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
     wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]

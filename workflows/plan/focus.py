@@ -16,9 +16,10 @@ from workflows.verify.tree import Applied, Tree
 
 
 def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]:
-    """Yield each cluster together with a copy of the parsed repository `tree` in which only that cluster is checked.
+    """Yield each cluster in `places` with a copy of the parsed repository `tree` that limits validation to that
+    cluster.
 
-    The check covers the cluster's own objects, its ClusterClass and its templates.
+    The copy selects the cluster's own objects, its ClusterClass and its templates.
     """
     members = (each for each in tree.judged if has_machines(each[1]) or each[1].is_a(MACHINE_HEALTH_CHECK))
     by_place = grouped((place_of(tree, each), each) for each in members)

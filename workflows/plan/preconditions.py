@@ -62,7 +62,7 @@ def _not_applied(secret: str, _key: str) -> bytes | None:
 
 
 def precondition_insights(poll: Poll) -> Iterator[Insight]:
-    """Yield a finding for each unmet precondition, and notes on those that were not checked."""
+    """Yield a `plan` error or warning for each unmet precondition, and a note for those that were not checked."""
     for each in unmet(poll):
         level = Level.ERROR if each.status is Status.FAILED else Level.WARNING
         yield Insight(

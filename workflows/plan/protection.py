@@ -34,10 +34,10 @@ def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]])
 
 
 def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
-    """Recompute from the live RolloutPermit which pool deletions and scale-downs `protect: true` would reject.
+    """Check against the live RolloutPermit which pool deletions and scale-downs `protect: true` would reject.
 
-    `written` holds the `plan` notices that were computed from git alone. Return them with the errors about such
-    removals replaced, or unchanged if the live RolloutPermit was not read.
+    `written` holds the notices that `plan` computed from git alone. Return those notices, with the live results in
+    place of their `protect` errors. If the live RolloutPermit was not read, return them unchanged.
     """
     if not (permit := dict(gate_of(snapshot).stored)):
         return tuple(written)
@@ -47,13 +47,12 @@ def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterab
 
 
 def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
-    """Find the live pool that a commit would delete or scale down. Return `removal` with that pool's name and machine
-    count filled in.
+    """Return `removal` with the name and machine count of the live pool that the commit would delete or scale down.
 
-    Return None if an operator has allowed the change with `gate open`, or if no live pool matches.
+    Return None if an operator has allowed the change with `gate open`, or if there is no such pool.
 
-    A pool generated from a ClusterClass can have any name. If no match is found for such a pool, return `removal`
-    unchanged.
+    A ClusterClass can give its pools any name, so such a pool may exist although it is not found. In that case, return
+    `removal` unchanged.
     """
     pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
     if pool is None:

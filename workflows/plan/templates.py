@@ -73,12 +73,14 @@ def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]
 
 
 def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
-    """Return whether a template that is not in the repository is certainly missing, as opposed to being deployed from
-    somewhere else.
+    """Return whether a template that the repository lacks is certainly missing, and not just deployed from somewhere
+    else.
 
-    That is certain only if this repository holds the pool's templates, and everything that applies them could be read.
-    `replaced` has one list for each template that the pool may have used before. Each list holds the Applications or
-    Kustomizations that applied that template.
+    That is certain only if the pool's templates are normally kept in this repository, and every source that deploys
+    them could be read.
+
+    `replaced` lists, for each template that the pool may have used before, the Applications or Kustomizations that
+    deployed it.
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]

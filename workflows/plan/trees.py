@@ -1,4 +1,7 @@
-"""Loading of the manifests that two commits, or a commit and the working tree, would apply, as `verify` does it."""
+"""Load the manifests that GitOps would apply before and after a change, in the same way as `verify`.
+
+The change is between two commits, or between a commit and the working tree.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -140,10 +140,10 @@ def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
 
 
 def _others(tree: Tree) -> dict[str, Any]:
-    """Return the spec and referenced content of each k3s, Fleet or Flux operator object that deploys manifests, by
-    name.
+    """Return the inputs of each object that deploys manifests which `plan` cannot render, by name.
 
-    `plan` cannot render what these objects deploy, so it can only detect that they changed.
+    Examples are a k3s HelmChart, a Fleet GitRepo and a Flux operator ResourceSet. The inputs are the object's spec and
+    the content that it refers to. `plan` can only detect that they changed.
     """
     found = (item for _, item in tree.judged if (item.group, item.kind) in OTHERS)
     return {str(item): _inputs_of(tree, item) for item in found}

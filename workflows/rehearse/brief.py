@@ -104,9 +104,9 @@ def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
 
 
 def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
-    """Yield one log line for each rule that the simulated run reported: the first line that reports it.
+    """Yield the first log line about each rule that the simulated run reported.
 
-    In enforce mode, skip the rules in ROUTINE, which appear in every rollout.
+    In enforce mode, skip the rules that every rollout logs (ROUTINE).
     """
     rules_seen = set(ROUTINE if rehearsal.enforce else ())
     for line in rehearsal.lines:

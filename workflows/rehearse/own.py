@@ -51,9 +51,10 @@ def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fau
 
 
 def example(name: str, seed: int = 0, api: str = "v1beta2", given: Mapping[str, str] | None = None) -> Rehearsal:
-    """Rehearse a scenario, or a fault by name or rule ID, on the example cluster.
+    """Simulate a rollout of the example cluster. Raises ValueError.
 
-    With a fault, only the affected pool rolls out. Raises ValueError.
+    `name` is a scenario, a fault, or the ID of the rule that a fault triggers. With a fault, only the affected pool
+    rolls out.
     """
     return perform(example_play(name, Settings(given or {}, seed, api)))
 

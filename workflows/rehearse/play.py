@@ -60,9 +60,10 @@ def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) 
 
 
 def run_parameters(given: Mapping[str, str]) -> Parameters:
-    """Validate the run parameters, adding a Workflow identity if the run remediates or grants permits.
+    """Validate and return the run parameters for a simulated run.
 
-    Hooks are dropped, because they are not simulated.
+    If the run remediates or grants permits, a made-up Workflow name and UID are added, which it needs to hold the
+    Lease. Hooks are dropped, because they are not simulated.
     """
     given = {name: value for name, value in given.items() if name != "hooks"}
     parameters = Parameters.model_validate(given)
@@ -136,8 +137,9 @@ def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
 
 
 def _round(world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> tuple[str, Result]:
-    """Run preflight, control-plane and workers in order, each only if the previous one allows it, as the
-    WorkflowTemplate does.
+    """Run the steps `preflight`, `control-plane` and `workers` in order, as the WorkflowTemplate does.
+
+    Stop early if a step fails or suspends the run, or if preflight decides against a rollout.
     """
     result = _step("preflight", world, parameters, resumed)
     decision = str(result.decision or "")

@@ -28,7 +28,8 @@ class Line(_Model):
 class Worst(_Model):
     """The largest numbers of machines that were deleting, not Ready or down at once during a simulation.
 
-    They cover either the control plane or the workers, and include peaks that no poll saw.
+    The numbers are for either the control plane or the workers. They include brief peaks between two polls of the
+    simulated run.
     """
 
     deleting: int = 0

@@ -63,8 +63,8 @@ def _steps(workflow: Object) -> Iterator[Step]:
 def _marks(events: Iterable[Event]) -> Iterator[Mark]:
     """Yield the events to show on the report's timeline.
 
-    These are permit changes, the start and end of each machine replacement, failed step attempts and messages from
-    rules. A repeated message appears only once.
+    These are permit changes, the start and end of each machine replacement, failed step attempts, and findings that the
+    run logged. A repeated message appears only once.
     """
     listed = set()
     for event in events:

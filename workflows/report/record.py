@@ -1,6 +1,6 @@
-"""The document that `report -o json` prints, from which the other formats are rendered.
+"""The data model of a run's report. `report -o json` prints it, and all other output formats are rendered from it.
 
-Times come from the run's own log.
+Its times come from the run's own log.
 """
 
 from datetime import datetime, timedelta
@@ -18,9 +18,9 @@ class Span(Document):
 
     state: State
     machine: str
-    """The name of the Machine that occupied this position in the pool during the period.
+    """The name of the Machine that served as this replica of the pool during the period.
 
-    If the position was empty, the name of the Machine that occupied it before.
+    If the replica had no Machine at the time, this is the name of its previous one.
     """
     waits_for: str
     """The reason for waiting, usually a message from Cluster API. Empty if unknown."""
@@ -33,8 +33,9 @@ class Span(Document):
 
 
 class Slot(Document):
-    """The history of one replica of a pool: a machine that was down or replaced during the run, and any that replaced
-    it.
+    """The history of one replica of a pool during the run.
+
+    It covers a machine that was down or replaced, and the machines that replaced it.
     """
 
     scope: str
@@ -46,7 +47,7 @@ class Slot(Document):
 
     @property
     def was(self) -> str:
-        """The name of the Machine that held this position in the pool when the run began. Empty if unknown."""
+        """The name of the original Machine of this replica, which existed when the run began. Empty if unknown."""
         return "" if self.spans[0].state is State.STARTING else self.spans[0].machine
 
     @property
@@ -62,7 +63,7 @@ class Slot(Document):
 
     @property
     def away(self) -> tuple[Span, ...]:
-        """The periods during which this replica had no machine that was known to be Ready."""
+        """The periods during which neither the old machine nor its replacement was known to be Ready."""
         return tuple(span for span in self.spans if span.state is not State.READY)
 
     @property

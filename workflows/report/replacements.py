@@ -16,8 +16,8 @@ def replacements(past: History, stored: Records, ended: datetime, *, failed: boo
 
     Replacements that an earlier run began, and that are not in this log, come last.
 
-    A replacement that the log does not show as finished is marked `left_open` in two cases: the RolloutPermit still
-    lists it, or the run failed and no part of its log is missing.
+    If the log shows no end for a replacement, it is marked as unfinished (`left_open`) only with further evidence:
+    either the RolloutPermit still lists it, or the run failed and its log is complete.
     """
     found = _of_events(each for each in past.events if isinstance(each, ReplacementChanged))
     still_open = {each.name: each for each in stored.replacements if each.departed_at and each.opened_at <= ended}

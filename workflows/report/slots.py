@@ -58,9 +58,10 @@ class _Place:
         return self.state is State.ABSENT or deleting_since < (event.created or event.at)
 
     def backdate(self, at: datetime) -> None:
-        """Record that the removed machine was already gone at `at`, earlier than a poll noticed it.
+        """Correct the time at which the removed machine disappeared to the earlier time `at`.
 
-        This is needed if its replacement was created before any poll saw that it was gone.
+        A poll can notice the disappearance after the replacement was already created. Without this correction, the two
+        machines would seem to overlap.
         """
         if self.changes and self.state is State.ABSENT and self.changes[-1][0] > at:
             self.turn(at, State.ABSENT, self.changes.pop()[2])

@@ -15,7 +15,11 @@ _Location = tuple[str | int, ...]
 
 
 def require_enforce(site: Any) -> None:
-    """Raise a ValidationError for each enforce-only key that applies to no enforced cluster."""
+    """Raise a ValidationError if a config key that needs enforce mode, such as `soak`, applies only to clusters in
+    watch mode.
+
+    The error lists every such key.
+    """
     errors = [
         InitErrorDetails(
             type="value_error", loc=(*path, to_camel(key)), input=value, ctx={"error": ValueError(_error(whom))}

@@ -60,10 +60,12 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
 
 
 def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
-    """Yield each pool in which the `afterMachine` hook `name` would get no `prepared` input.
+    """Yield each pool in which no `beforeMachine` hook supplies the `prepared` input of the `afterMachine` hook `name`.
 
-    That input is the result of the `beforeMachine` hook with the same name, or else of the pool's only `beforeMachine`
-    hook. Each item is the pool and the names of its `beforeMachine` hooks.
+    The input comes from the `beforeMachine` hook with the same name. If there is none, the pool must have exactly one
+    `beforeMachine` hook, which is used instead.
+
+    Each item is a description of the pool and the names of its `beforeMachine` hooks.
     """
     for cluster in site.enforced:
         pools = {f"pool {pool.name}": pool.hooks for _, key, pool in _pools(cluster) if key not in cluster.exempt.keys}
@@ -79,10 +81,10 @@ def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
 
 
 def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
-    """Return all the hooks of a phase in the config file, without duplicates, in one order consistent with each pool's
-    list.
+    """Merge the hooks of one phase from the whole config file into a single list without duplicates.
 
-    Raise ValueError if the lists contradict each other.
+    The list keeps the order in which each pool runs its hooks. Raise ValueError if the config lists hooks in
+    contradictory orders.
     """
     left = {hook.name: hook for _, level in _levels(site) for hook in level.of(phase)}
     if not left:

@@ -51,7 +51,9 @@ class Argo(Part):
     instance_id: Annotated[str, Field(pattern=LABEL_VALUE)] | None = Field(default=None, alias="instanceID")
     """The `instanceID` of the workflow controller, if it has one. See docs/compatibility.md#argo-workflows."""
     deadline: Annotated[str, AfterValidator(_usable_deadline)] = RUN_DEADLINE
-    """Maximum duration of a run, without its deliberate waits. See docs/compatibility.md#argo-workflows."""
+    """Maximum duration of a run, not counting time spent in queues or waiting for checks, soak times, approvals or
+    maintenance windows. See docs/compatibility.md#argo-workflows.
+    """
     artifacts: bool = False
     """Store each run's report in Argo's artifact repository, which must be configured. See docs/compatibility.md."""
 

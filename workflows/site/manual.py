@@ -44,7 +44,11 @@ def config_reference() -> str:
 
 
 def _locate(node: Schema, path: str, definitions: dict[str, Schema], paths: dict[str, str]) -> None:
-    """Record in `paths` the shallowest key path of each definition below `node`."""
+    """Record in `paths` where each JSON schema definition below `node` is used in the config file, as a dotted key
+    path.
+
+    A definition that is used in several places gets the least deeply nested one.
+    """
     found = {}
     for key, value in node["properties"].items():
         for name, suffix in _references(value):

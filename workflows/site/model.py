@@ -314,7 +314,9 @@ class Site(Part):
         return registry.of_provider(self.provider_of(cluster))
 
     def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
-        """Return the distinct control-plane provider adapters of the clusters in one namespace."""
+        """Return the adapter for each control-plane provider that the clusters in this namespace use, without
+        duplicates.
+        """
         return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
 
     def service_account_of(self, cluster: Cluster) -> str | None:
@@ -394,10 +396,10 @@ class Site(Part):
 
     @property
     def suspends(self) -> bool:
-        """Whether this config can ever suspend a run.
+        """Whether this config can ever cause a run's Workflow to be suspended.
 
-        A run is suspended to wait for an approval or a maintenance window, or to give up its `maxConcurrentClusters`
-        slot during a long wait.
+        A run is suspended while it waits for an approval or a maintenance window. With `maxConcurrentClusters`, it is
+        also suspended during other long waits, so that another cluster can roll out meanwhile.
         """
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
@@ -407,11 +409,11 @@ class Site(Part):
 
     @property
     def waits(self) -> bool:
-        """Whether a run may have intentional delays.
+        """Whether the config lets a run wait on purpose, for example for an approval.
 
-        These are waits for an approval, window, soak time, check, precondition, hook or `maxConcurrentClusters`. If
-        there can be any, the steps enforce the config key `argo.deadline` themselves. Argo's own deadline would count
-        the waiting time.
+        A run can also wait for a maintenance window, soak time, health check, precondition, hook or
+        `maxConcurrentClusters`. Argo's own deadline would count all this waiting time. So if this is True, the steps
+        enforce the config key `argo.deadline` themselves.
         """
         return (
             bool(self.max_concurrent_clusters)

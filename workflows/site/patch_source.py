@@ -20,7 +20,7 @@ class PatchSource:
     place: Place
     documents: tuple[Node, ...]
     serialized: bool = False
-    """True if the text was generated from a mapping or a list."""
+    """True if the user wrote the patch as a YAML mapping or list, so that `text` was generated from it."""
     dropped_bom: bool = False
     """True if the file starts with a byte order mark that was dropped from the text."""
 
@@ -29,7 +29,8 @@ class PatchSource:
 class PatchSources:
     """All Talos patches of the config file, as the user wrote them.
 
-    This original form is ignored when two loaded configs (`Site` objects) are compared for equality.
+    They take no part in equality comparisons, so two loaded configs (`Site` objects) can be equal even if their patches
+    are written differently.
     """
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)

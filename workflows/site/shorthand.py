@@ -15,10 +15,10 @@ PATCHES = "strategicPatches"
 
 
 def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSources | None = None) -> Node:
-    """Return the document with defaults applied to every pool and every patch converted to text.
+    """Return the config file's YAML with its `defaults` applied to every pool, and every Talos patch converted to text.
 
-    A patch's `file` is relative to `folder`. Invalid patches are added to `mistakes`, each once. `sources` receives the
-    patches as written.
+    Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
+    their original form are added to `sources`.
     """
     defaults, patches = root.entries("defaults"), _Patches(folder, mistakes)
     by_pool = sources.by_pool if sources else {}

@@ -39,10 +39,10 @@ class Batch:
         return self._objects[key]
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        """Send a status update straight to the API server.
+        """Send a status update to the API server, and drop the cached copy of the object.
 
-        The CLI sends such an update as a dry run, to test whether the admission policy is active. The cached copy of
-        the object is dropped, so that a retry after a conflict reads it again.
+        A retry after a conflict then reads the object again. The CLI sends this update as a dry run, to test whether
+        the admission policy is active.
         """
         self._objects.pop((kind, namespace, body["metadata"]["name"]), None)
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)

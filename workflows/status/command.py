@@ -207,7 +207,7 @@ def followed(
     act: "Callable[[Situation], None] | None" = None,
     form: Stream = Stream.TABLE,
 ) -> "Result":
-    """Show every change until the run has ended, and return its result."""
+    """Print the cluster's status whenever it changes until the run has ended, and return the run's result."""
     from workflows.status.follow import follow
     from workflows.status.show import as_json, shown
 

@@ -81,8 +81,8 @@ def _is_wait(insight: Insight, poll: Poll) -> bool:
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
     """Return the notices that the `explain` command shows while the gate blocks the rollout.
 
-    Empty if the gate is not waiting for a run, an operator or a controller to do anything. The notice about the gate
-    itself comes first, because its text refers to the suggested commands by their number.
+    Empty if no notice about the gate suggests a command. Otherwise a notice with commands comes first, because its text
+    refers to those commands by number.
     """
     actionable = (each for each in of_gate(now) if each.commands)
     first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)

@@ -68,7 +68,7 @@ class _Once(Poller):
 
 
 def survey(cluster: ManagementCluster, clock: Clock, targets: Sequence[Target]) -> Iterator[ClusterRow]:
-    """Yield the row of each target, in order."""
+    """Yield one row of the `status --all` table for each cluster in `targets`, in the same order."""
     for start in range(0, len(targets), BATCH):
         part = targets[start : start + BATCH]
         batch = Batch(cluster, [(each.parameters.cluster_namespace, each.parameters.cluster_name) for each in part])

@@ -1,4 +1,4 @@
-"""The polling loop that follows a run until it ends, and the changes between polls."""
+"""Follow a run by polling until it ends, and describe what changed from one poll to the next."""
 
 from collections.abc import Callable, Iterator
 from datetime import timedelta

@@ -66,12 +66,14 @@ def remembered(ledger: LeaseState, name: str = "") -> str:
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
-    In two cases the run is terminated instead. If it waits for the cluster's mutex, Argo would not stop it until it got
-    the mutex. If a step pod (not a hook pod) cannot start, the report pod would not start either, and the run would
-    hold the mutex for days.
+    A run that is waiting for the cluster's mutex is terminated instead, because Argo would stop it only after it got
+    the mutex.
 
-    The Workflow's `spec.suspend` is removed too, because Argo ignores a shutdown while it is set. Removing it does not
-    resume any Suspend node.
+    A run whose step pod (not a hook pod) cannot start is terminated too. Its report pod would not start either, so the
+    run would hold the mutex for days.
+
+    The Workflow's `spec.suspend` is also removed, because Argo ignores a shutdown while it is set. This does not resume
+    any Suspend node.
     """
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}

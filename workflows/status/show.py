@@ -63,8 +63,9 @@ def _at_changes(
 
 
 def _within(status: "Status", wide: bool, width: int) -> Iterator[Styled]:
-    """Yield the status lines with long commands split by shell continuations, because a redrawn display would truncate
-    them.
+    """Yield the lines of the status screen, splitting each long shell command over several lines with backslashes.
+
+    The live display cuts off lines that are wider than the terminal, which would make a command unusable.
     """
     for line, style in screen(status, width, wide=wide):
         yield continued(line, width) if style == COMMAND else line, style

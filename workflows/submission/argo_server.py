@@ -34,7 +34,7 @@ _CHECK_ADDRESS = "Check ARGO_SERVER, ARGO_SECURE and ARGO_BASE_HREF"
 
 
 def service_from(environ: Mapping[str, str]) -> WorkflowsService:
-    """Configure a service from the argo CLI's environment variables, and from nothing else."""
+    """Return a Hera client for the Argo Server, configured only from the argo CLI's environment variables."""
     address = environ["ARGO_SERVER"].strip().rstrip("/")
     if "://" not in address:
         address = f"{'http' if environ.get('ARGO_SECURE') == 'false' else 'https'}://{address}"

@@ -41,7 +41,10 @@ def _described(target: Target) -> RunMetadata:
 
 
 def submission(target: Target) -> Object:
-    """Return the Workflow to create. It has only the given arguments; the template has the defaults."""
+    """Return the Workflow manifest that starts a run for the target cluster.
+
+    It sets only the parameters in `target.given`. All others take their defaults from the WorkflowTemplate.
+    """
     arguments = [{"name": name, "value": value} for name, value in target.given.items()]
     return {
         "apiVersion": f"{WORKFLOW.group}/{WORKFLOW.versions[0]}",

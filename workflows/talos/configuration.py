@@ -47,7 +47,9 @@ class Configuration:
 
     @classmethod
     def generated(cls, talos_version: str) -> "Configuration":
-        """Return the configuration before any patch."""
+        """Return the Talos machine configuration that is generated for this Talos version, before
+        any patch is applied.
+        """
         version = minor(talos_version) or TESTED
         origin = f"talosVersion {talos_version}" if talos_version else "the default talosVersion"
         return cls(

@@ -135,7 +135,11 @@ def _text(value: str | bool) -> str:
 
 
 def target(site_file: Path | None, namespace: str | None, given: dict[str, str]) -> Target:
-    """Load the config file and resolve the flags against it. Raises Problem."""
+    """Return the cluster and run parameters that a command acts on, from the config file and the command-line flags
+    (`given`).
+
+    Raises Problem if they are invalid.
+    """
     site = _site(site_file)
     if site is None and not given.get("clusterName"):
         raise Problem(

@@ -33,9 +33,10 @@ class Target:
     None if it is unset, or if the runs use a namespace other than `argo.namespace`.
     """
     deadline: str = RUN_DEADLINE
-    """The maximum duration of a run, from `argo.deadline` in the config file.
+    """The maximum duration of a run.
 
-    That setting is ignored, and RUN_DEADLINE is used, for runs in a namespace other than `argo.namespace`.
+    Runs in `argo.namespace` use `argo.deadline` from the config file. Runs in any other namespace use the default,
+    RUN_DEADLINE.
     """
     warning: str = ""
     """A warning if the config file does not list the cluster, else empty."""

@@ -140,7 +140,7 @@ class Charts:
         return done.stdout
 
     def _leads_out(self, folder: str) -> str | None:
-        """Return a symlink in the chart that points outside the tree, or None."""
+        """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
         ahead = [folder]
         for each in ahead:
             paths = (f"{at}/{name}" for at, folders, files in os.walk(each) for name in (*folders, *files))

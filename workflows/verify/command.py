@@ -93,7 +93,8 @@ def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
 def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
     """Print the `verify` report and set the exit code.
 
-    Fail also if the requested files or changes could not be verified. `asked` is true if the user passed --since.
+    The command fails if the report has errors, or if the requested files or changes could not be verified. `asked` is
+    true if the user passed --since.
     """
     from guards.core.wording import few
     from workflows.verify.findings import Level

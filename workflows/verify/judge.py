@@ -38,8 +38,9 @@ Rule = Callable[[Tree], Iterator[Finding]]
 def broken(tree: Tree) -> Iterator[Finding]:
     """Yield the repository's kustomize build errors and YAML parse errors.
 
-    `verify` first checks the manifests that Argo CD or Flux deploys, and then those that nothing deploys. A parse error
-    in a file that no build uses is reported with the second group, or with the first if the second is empty.
+    `verify` makes two passes: first over the deployed manifests, then over those that nothing deploys. A parse error in
+    a file that no build uses is reported in the second pass. If all manifests are deployed, it is reported in the
+    first.
     """
     for applier in tree.subjects:
         yield from applier.problems
@@ -77,8 +78,10 @@ NOBODY = "; nothing in this tree applies it"
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Options of verify. `since` is the commit to compare with; `only` limits the report to those
-    files, unless empty.
+    """The options of `verify`.
+
+    `since` is the commit to compare with. `only` lists the files to report on; if it is empty, all files are reported
+    on.
     """
 
     since: str = "HEAD"

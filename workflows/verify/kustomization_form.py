@@ -7,7 +7,10 @@ from workflows.yamls.located import Node, Place
 
 TEXT, FLAG, NUMBER, ANY, TEXTS = "text", "true or false", "a whole number", "anything", "a mapping of text to text"
 Shape = Any
-"""A schema type: one of the scalar type names above, a list with the type of its items, or a dict of keys."""
+"""The expected type of a value in a kustomization.yaml.
+
+It is a type name such as TEXT, a list that holds the type of its items, or a dict that maps each key to its type.
+"""
 
 _GVK = {"group": TEXT, "version": TEXT, "kind": TEXT}
 _SELECTOR = {**_GVK, "name": TEXT, "namespace": TEXT, "annotationSelector": TEXT, "labelSelector": TEXT}

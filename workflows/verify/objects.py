@@ -163,9 +163,9 @@ class Object:
         return self.root.nearest(*path)[0].place
 
     def changed(self, root: Node) -> "Object":
-        """Return a copy of the object with `root` as its content.
+        """Return a copy of the object whose YAML content is replaced by `root`.
 
-        The copy remembers the previous namespace and name in `names`.
+        The object's current namespace and name are added to the copy's list of former names (`names`).
         """
         return replace(self, root=root, names=(*self.names, (self.namespace, self.name)))
 

@@ -1,4 +1,4 @@
-"""Parse and cache the files of a tree. A parse error becomes a finding."""
+"""Parse and cache the YAML and JSON files of the repository being verified. A parse error becomes a finding."""
 
 import os
 import re

@@ -58,12 +58,12 @@ class Tree:
     subjects: list[Applier] = field(default_factory=list)
     """The Argo CD Applications, Flux Kustomizations and plain folders whose objects `verify` is checking.
 
-    These objects may refer to other objects in the repository, which are not being checked.
+    The repository's other objects are not checked, but references to them can still be resolved.
     """
     reached: bool = True
-    """Which manifests `verify` checks in this view of the repository.
+    """Whether `verify` is currently checking the deployed manifests or the unused ones.
 
-    If True, it checks those that Argo CD or Flux deploys. If False, it checks those that nothing deploys.
+    True selects those that Argo CD or Flux deploys. False selects those that nothing deploys.
     """
     in_git: Callable[[str], bool] = lambda path: True
     """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
@@ -93,22 +93,21 @@ class Tree:
         return [(applier, item) for applier in self.subjects for item in applier.objects]
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """Return the objects that a reference to `name` may point to. Only objects for which `means` returns true are
-        considered.
+        """Return the objects called `name` that a reference may point to, among those that the filter `means` accepts.
 
-        Prefer those applied by the same Application, Kustomization or folder (`applier`). If there are none, prefer
-        those applied to the same cluster.
+        Objects that `applier` (an Application, Kustomization or folder) itself deploys are preferred. If there are
+        none, objects deployed to the same cluster are preferred.
         """
         named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
         own = [each for each in named if each[0] is applier]
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return the objects that the manifests of this Application or Kustomization could refer to. The function `by`
-        gives the key under which each object is grouped.
+        """Return the objects that the manifests of this Application or Kustomization could refer to, grouped by the key
+        function `by`.
 
-        Manifests that are deployed can refer only to objects that are deployed too. The result is cached, because there
-        may be a thousand clusters.
+        If these manifests are deployed, objects in the repository that are never deployed are left out. The result is
+        cached, because there may be a thousand clusters.
         """
         if (by, applier.reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not applier.reached)
@@ -117,7 +116,7 @@ class Tree:
 
     @cached_property
     def argo_cds(self) -> ArgoCds:
-        """Return the Argo CD instances that are configured in the tree."""
+        """Return the Argo CD instances that are configured in this repository."""
         return ArgoCds(self.appliers, self.documents, self.written)
 
     @cached_property
@@ -130,9 +129,10 @@ class Tree:
         return {os.path.realpath(path) for path in self.used}
 
     def of(self, *, reached: bool) -> "Tree":
-        """Return a view of the repository in which the `verify` rules check only some of the manifests.
+        """Return a copy of this repository model in which the `verify` rules check only some of the manifests.
 
-        With `reached=True` they check those that Argo CD or Flux applies. With `reached=False` they check all others.
+        With `reached=True` they check the manifests that Argo CD or Flux applies. With `reached=False` they check all
+        others.
         """
         return replace(self, subjects=[each for each in self.appliers if each.reached is reached], reached=reached)
 
@@ -186,10 +186,12 @@ def _bring_appliers(tree: Tree) -> bool:
 
 
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
-    """Yield all Applications, Kustomizations, HelmReleases and plain folders that apply objects in the repository.
+    """Yield everything that applies objects in the repository: Applications, Kustomizations, HelmReleases and plain
+    folders.
 
-    Manifests that no Argo CD or Flux object refers to are assumed to be applied too. That is not assumed if Argo CD or
-    Flux objects in the repository deploy its Clusters or pools, and `verify` could read all such objects.
+    Manifests that no Argo CD or Flux object refers to are normally assumed to be applied too. They count as unused if
+    the repository's Clusters or pools are deployed by Argo CD or Flux objects, and `verify` could read all such
+    objects.
     """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
@@ -228,11 +230,13 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
+    """Decide whether a folder or kustomization that nothing refers to counts as deployed, and yield it with the answer
+    in `reached`.
 
-    `known` is true if the repository shows which Argo CD or Flux objects deploy its machine pools. An unreferenced
-    folder is then normally assumed to be unused. Each clusterctl template in the folder is yielded separately, and
-    never counts as deployed.
+    It normally counts as unused if `known` is true, which means that the repository shows which Argo CD or Flux objects
+    deploy its machine pools.
+
+    Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
     open_ = [item for item in build.objects if PLACEHOLDER in item.name]

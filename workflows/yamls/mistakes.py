@@ -72,7 +72,8 @@ def _seen(value: Any) -> str:
 def _found(root: Node, keys: Keys) -> tuple[Node, str]:
     """Return the YAML node nearest to a pydantic error location, and its dotted path.
 
-    The file may have a single value where the model has a one-item list.
+    A list index that does not exist in the file is left out of the path. This happens if the user wrote a single value
+    where the model has a one-item list.
     """
     here, path = root, ""
     for key in keys:

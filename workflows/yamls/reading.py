@@ -1,9 +1,10 @@
 """Parse YAML into nodes with source locations. Unknown tags are treated as data, and alias expansion is limited.
 
-The nodes are built from libyaml's parser events, which takes half the time of using libyaml's own nodes. libyaml stops
-at 1,000 levels of nesting.
+The nodes are built from libyaml's parser events, which is twice as fast as using libyaml's own nodes. libyaml stops at
+1,000 levels of nesting.
 
-All uses of an alias share one value. Copying it for each use would hang on just nine lines of nested aliases.
+All uses of an alias share one value. If each use got its own copy, nine lines of nested aliases would be enough to hang
+the parser.
 """
 
 import re

@@ -21,7 +21,7 @@ The API server can take 34 s to store a write that it admitted just before the r
 
 
 def gate_of(snapshot: Snapshot) -> Gate:
-    """Return the snapshot's gate, or an empty one if none was read."""
+    """Return the status of the Cluster's RolloutPermit from the snapshot, or an empty status if it was not read."""
     return snapshot.gate or Gate()
 
 

@@ -50,10 +50,10 @@ def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
 
 
 def leads(poll: Poll, single: Pool, later: Pool) -> bool:
-    """Return whether `single` is a one-machine pool that was updated before the pool `later`.
+    """Return whether `single` is a pool of one machine that was updated before the pool `later`.
 
-    This matters if a pool needs a manual approval after its first machine. Normally the pool's second machine waits for
-    that approval. `single` has no second machine, so the pool `later` waits for it.
+    A pool can require manual approval after its first machine, and its second machine then waits for that approval. A
+    pool of one has no second machine, so the pool `later` waits for the approval.
     """
     if single.replicas != 1:
         return False

@@ -15,15 +15,16 @@ from guards.shared.check_specs import Check, decode
 from guards.shared.durations import format_duration
 
 ROUTINE = "routine"
-"""The key under which all routine delays are notified, so that together they cause only one notification.
+"""The deduplication key that all routine delays of a rollout share, so that together they cause only one notification.
 
 A delay is routine in three cases: a hook has not finished, a health check has no result yet, or a health check passes
 but its `stableFor` period is not over.
 """
 SILENT, REPORTED = timedelta(seconds=90), timedelta(seconds=15)
-"""How long Kubernetes may take to mark a failed Node as not Ready. A health check may notice the failure sooner.
+"""How long Kubernetes may take to mark a failed Node as not Ready.
 
-SILENT applies if the kubelet stops responding. REPORTED applies if the kubelet reports the fault itself.
+SILENT applies if the kubelet stops responding. REPORTED applies if the kubelet reports the fault itself. During this
+time, a health check may already fail while the Node still looks Ready.
 """
 
 

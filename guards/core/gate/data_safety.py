@@ -1,4 +1,6 @@
-"""Data-safety conditions for removing a machine: earlier replacements are finished and health checks pass."""
+"""Protect data by delaying a machine's removal until earlier machine replacements are finished and
+health checks pass.
+"""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
@@ -28,10 +30,10 @@ def skips_the_queue(poll: Poll, removal: Removal) -> bool:
 
 
 def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the replacements of other machines that are still in progress and can delay this removal.
+    """Return the unfinished replacements of other machines that count towards the limit on concurrent replacements.
 
-    Only a limited number of replacements may be in progress at once. That limit applies only if `pool`, or the other
-    machine's pool, has a soak time, a health check or a per-machine hook.
+    Reaching that limit delays `removal`. A replacement counts only if its own pool or `pool` has a soak time, a health
+    check or a per-machine hook.
     """
     others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
     guarded = is_guarded(poll, key_of(pool))
@@ -57,10 +59,10 @@ def with_data(removal: Removal) -> list[Machine]:
 
 
 def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a delay for each soak period that must end before this machine may be removed.
+    """Yield a reason to wait for each soak time that must end before this machine may be removed.
 
-    Usually these are the soaks of the machines that were replaced earlier. If the machine to remove is itself new, with
-    a Ready Node but not yet available, its own soak must end too.
+    Usually these are the soak times of earlier replacements. The machine's own soak time counts too if the machine is
+    new and has a Ready Node, but is not available yet.
     """
     for record in holding(poll, pool, removal):
         yield from soak_of(poll, record)
@@ -71,10 +73,11 @@ def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a reason to delay this machine removal for each replacement whose `afterMachine` hooks have not finished.
+    """Yield a reason to delay this machine's removal while the `afterMachine` hooks of an earlier replacement have not
+    finished.
 
-    Only two kinds of replacement count: an unfinished one that blocks this removal, and the one that created the
-    machine that is now to be removed.
+    This applies to the unfinished replacements that this removal must wait for. It also applies to the replacement that
+    created this machine.
     """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
@@ -134,8 +137,8 @@ def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> dat
 def _is_scale_up(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine was recently added, during this run, to a pool that is not being rolled out.
 
-    A new machine normally restarts the `stableFor` period for which health checks must pass. Such a machine does not
-    restart it for other pools, because an autoscaler could then delay the rollout forever.
+    Normally, health checks must pass for their whole `stableFor` period again after any machine becomes Ready. Other
+    pools ignore a machine from a scale-up. Otherwise an autoscaler could delay their rollout forever.
     """
     rolled = {(pin.scope, pin.name) for pin in poll.memory.pinned.values() if not pin.idle}
     during_the_run = machine.created_at >= poll.memory.started_at + poll.snapshot.server_ahead
@@ -171,7 +174,8 @@ def stranded_replicas(poll: Poll, pool: Pool) -> int:
 def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
     """Return the names of the unavailable workers that cannot be replaced until the control plane is upgraded.
 
-    A degraded worker is included only after it has had `repairAfter` to recover.
+    A worker whose Node may still be running workloads is included only once it has been unavailable for `repairAfter`,
+    because it may recover.
     """
 
     def is_lost(machine: Machine) -> bool:

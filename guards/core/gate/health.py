@@ -21,9 +21,9 @@ STABLE_AFTER = timedelta(seconds=5)
 DOWN_AFTER = timedelta(seconds=30)
 """The time for which a machine must be unavailable to count as down. Until then the gate only waits."""
 TOGETHER = timedelta(seconds=30)
-"""Machines created within this time of each other are assumed to date from the Cluster's creation.
+"""The largest difference in age at which two Machines are assumed to have been created together with their Cluster.
 
-A larger age difference indicates a rollout.
+If one is newer than the other by more than this, it is assumed to come from a later rollout.
 """
 
 

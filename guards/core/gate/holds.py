@@ -41,7 +41,8 @@ class Request:
     claimed: Mapping[str, int]
     """The number of machines in each pool that count against the unavailability budget, by pool UID.
 
-    A pool that is earlier in the rollout order counts at least one, so that a later pool cannot overtake it.
+    For a pool that comes earlier in the rollout order, the number is at least one. This keeps a later pool from
+    starting while the earlier one is between two machines.
     """
     allowed: tuple[tuple[Pool, Removal], ...] = ()
     """The other machine removals that have already been allowed during this poll, as (pool, removal) pairs."""
@@ -117,10 +118,10 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """Withhold the permit if using both it and an earlier permit would make more of the pool's machines unavailable.
+    """Withhold a permit that is harmless alone, but would make more machines unavailable if the pool's earlier permit
+    is also used.
 
-    This check applies only to a removal that by itself costs no availability, such as removing a machine that is
-    already broken.
+    A permit is harmless alone if its removal costs no availability, for example because the machine is already broken.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
@@ -231,10 +232,9 @@ def _budget(request: Request) -> Iterator[Finding]:
 
 
 def _repairs_first(request: Request) -> Iterator[Finding]:
-    """Block this removal while another pool is allowed to replace an unavailable machine.
+    """Block this removal while another pool is allowed to replace an unavailable machine, which has priority.
 
-    The unavailable machine goes first. If this removal were allowed too, the run would have to revoke the other pool's
-    permit before it was used.
+    If both removals were allowed, the run would have to revoke the other pool's permit before it was used.
     """
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
@@ -242,21 +242,21 @@ def _repairs_first(request: Request) -> Iterator[Finding]:
 
 
 def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
-    """Block the removal of a broken machine if this poll already allowed removing another machine that may hold data.
+    """Allow only one broken machine at a time to be replaced ahead of the normal order.
 
-    A broken machine may be replaced ahead of the normal order, but only one at a time. From the next poll on, the
-    others are blocked because the first machine's replacement is recorded as unfinished.
+    The removal is blocked if this poll has already allowed removing another machine that may hold data. Later polls
+    need no such check, because by then that machine's unfinished replacement blocks the others.
     """
     if earlier := [m for _, each in request.allowed for m in with_data(each)]:
         yield Finding("replacement", f"the replacement of {names(earlier)} comes first")
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Make a degraded worker wait for its permit until the control plane has rolled out. Degraded means unavailable,
-    but not clearly broken.
+    """Make a degraded worker (unavailable, but not clearly broken) wait for the control plane before it gets a permit.
 
-    If the control plane and the workers share one budget, the worker waits only until the control plane is healthy. The
-    unavailable worker uses up that budget, so the control plane's rollout could never start.
+    Normally it waits until the control plane has rolled out. If the whole cluster shares one unavailability budget, it
+    waits only until the control plane is healthy. Waiting longer would deadlock: the worker uses up the shared budget,
+    so the control plane's rollout could never start.
     """
     poll = request.poll
     if poll.parameters.budget_scope is not BudgetScope.CLUSTER:
@@ -268,8 +268,8 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 def _open_replacement(request: Request) -> Iterator[Finding]:
     """Block the removal if too many machine replacements would then be unfinished at once.
 
-    An earlier replacement does not block the removal here once its new machine is available. Its remaining soak time
-    and health checks are enforced by separate rules.
+    This rule stops waiting for an earlier replacement once its new machine is available. Other rules wait for that
+    machine's soak time and health checks.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))

@@ -147,10 +147,11 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
 
 def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
-    """Return the name of the Machine whose removal has just started, or "" if it needs no `afterMachine` hooks.
+    """Return the name of the Machine whose removal has just started, if it needs `afterMachine` hooks. Otherwise return
+    "".
 
-    A new Machine that was never Ready needs no hooks, because it leaves nothing to clean up. But if it disappeared
-    between two polls without a permit, it may have become Ready unobserved, so its hooks do run.
+    A new Machine that was never Ready needs no hooks, because it leaves nothing to clean up. The exception is one that
+    disappeared between two polls without a permit, because it may have become Ready in between.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -161,12 +162,11 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 
 
 def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
-    """Return the inputs for the `afterMachine` hooks of the Machine that is about to be removed, or None if there are
-    none.
+    """Return the inputs for the `afterMachine` hooks of the Machine that is about to be removed, or None.
 
-    The inputs include the results of the Machine's `beforeMachine` hooks. Those results are no longer available from
-    the Workflow if a controller uses a revoked permit after the Argo steps for that machine have ended. In that case,
-    return the inputs that were saved earlier, `stored`.
+    The inputs include the results of the Machine's `beforeMachine` hooks. If the Workflow no longer provides those
+    results, return the copy that was saved earlier, `stored`. That happens if a controller uses a revoked permit after
+    the machine's Argo steps have ended.
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name

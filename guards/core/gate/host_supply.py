@@ -38,9 +38,9 @@ class _Demand:
     freed: tuple[Host, ...]
     faults: tuple[_Fault, ...]
     lost: frozenset[str]
-    """The names of the hosts that the rollout frees but cannot reuse because of a fault.
+    """The names of the hosts that the rollout frees but cannot reuse, because they fail a precondition.
 
-    Faults that the user has waived do not count.
+    A failure is ignored if the user has waived that precondition.
     """
     surplus: int
     """The number of the pool's machines that have a host, minus its desired replicas.
@@ -145,11 +145,10 @@ def _supply(snapshot: Snapshot, inventory: Inventory, waivers: Collection[str]) 
 def _claims(
     snapshot: Snapshot, own: _Demand, demands: list[_Demand], inventory: Inventory
 ) -> tuple[list[Claim], list[Claim]]:
-    """Return two lists of machines that are waiting for a bare-metal host: those in this Cluster, and those in other
-    Clusters.
+    """Return two lists of the machines that need a bare-metal host: those in this Cluster, and those in other Clusters.
 
-    `own` describes the pool whose host supply is being checked. In the first list, the entries for that pool can be
-    recognized by their empty machine name.
+    `own` is the pool whose host supply is being checked. Its missing replicas are in the first list, as Claims with an
+    empty machine name.
     """
     local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
     for each in demands:  # replicas count even before their Machines exist

@@ -77,7 +77,7 @@ def source(url: str) -> str | Problem:
 
 
 def at_url(url: str) -> Image:
-    """Return the image behind an http(s) or oci URL."""
+    """Return the machine image that an http(s):// or oci:// URL points to."""
     if url.startswith("oci://"):
         return in_registry(url.removeprefix("oci://"), {}, ())
     return Image(public(url), (source(url),))

@@ -30,7 +30,10 @@ Such a rule ends the run. Otherwise the run would keep the cluster's Argo mutex,
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """The gate's plan for one pool: its pending removals, which are allowed now, and why the others must wait."""
+    """The gate's plan for one pool.
+
+    It lists the pending machine removals, the ones that are allowed now, and why the rest must wait.
+    """
 
     pool: Pool
     removals: tuple[Removal, ...]
@@ -123,8 +126,8 @@ def wanted(poll: Poll, step: Scope) -> tuple[Permit, ...]:
 def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
     """Map each MachineDeployment that has one of these permits to the name of its up-to-date MachineSet.
 
-    Until the permit is used or revoked, the admission policy lets no other MachineSet become that MachineDeployment's
-    latest revision.
+    Until the permit is used or revoked, the admission policy stops the MachineDeployment from switching to any other
+    MachineSet.
     """
     uids = {permit.uid for permit in permits}
     pools = (pool for pool in poll.snapshot.pools if any(each.uid in uids for each in pool.sets))
@@ -132,10 +135,10 @@ def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
 
 
 def has_repairs(poll: Poll) -> bool:
-    """Return whether the run has work to do even if the unavailability budget is used up.
+    """Return whether the run can still make progress even if the unavailability budget is used up.
 
-    It does if it can remove a machine that is already unavailable, missing or in excess of `replicas`. It also does if
-    an `afterMachine` hook is ready to run, or if an outdated machine is not Ready.
+    This is true in three cases: it can remove a machine that is already unavailable, missing or in excess of
+    `replicas`; an `afterMachine` hook is ready to run; or an outdated machine is not Ready.
     """
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))

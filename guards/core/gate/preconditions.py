@@ -104,9 +104,9 @@ def disabled_probes(poll: Poll) -> list[Probe]:
 def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
     """Yield each unmet precondition that blocks this machine removal, with its message.
 
-    If the machine's Node works, every unmet precondition blocks the removal. If the machine is broken, only those that
-    would keep its replacement from starting do. If the machine was never in service, problems with its host do not
-    block the removal either. This allows a bad commit to be reverted.
+    If the machine's Node works, every unmet precondition blocks the removal. For a broken machine, a precondition
+    blocks it only if the new machine could not start. For a machine that was never in service, problems with its host
+    are ignored too. These exceptions make it possible to revert a bad commit.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(poll):

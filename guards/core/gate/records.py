@@ -78,14 +78,15 @@ def soak_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
 
 def soak_time(poll: Poll, key: str) -> timedelta:
-    """Return the soak time of the pool with this key."""
+    """Return the soak time of the pool that `key` identifies, such as `control-plane` or `workers/NAME`."""
     known = parse_canary(poll.parameters.canary)
     settings = known.get(key) or known.get("")
     return settings.soak if settings else timedelta(0)
 
 
 def has_overrun(poll: Poll, record: Replacement) -> bool:
-    """Return whether a machine replacement is overdue, although its new machine has been Ready.
+    """Return whether a replacement's new machine has been Ready at some point, but the replacement is taking too long
+    to finish.
 
     The time allowed is the progress timeout, plus the time needed for `minReadySeconds`, the soak and the health
     checks.
@@ -119,10 +120,11 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
 
 
 def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
-    """Return the unfinished replacements that may block the removal of `machines`, which all belong to one pool.
+    """Return the unfinished machine replacements that may have to finish before `machines` can be removed. All of
+    `machines` belong to one pool.
 
-    A machine is not blocked by its own replacement. A new machine that is not available yet is also not blocked by the
-    replacement that created it.
+    The replacements of `machines` themselves are left out. So is the replacement that created one of them, as long as
+    that new machine is not available yet.
     """
     going = {machine.name for machine in machines}
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)

@@ -94,9 +94,10 @@ def _control_plane(poll: Poll, pool: Pool) -> Iterator[Removal]:
 
 
 def _workers(poll: Poll, pool: Pool) -> Iterator[Removal]:
-    """Yield the next removals of a MachineDeployment.
+    """Yield the machine removals that Cluster API will attempt next in a MachineDeployment.
 
-    Cluster API removes unavailable replicas from every old MachineSet, and available ones only from the oldest.
+    Cluster API removes unavailable machines from all old MachineSets at once. It removes available machines only from
+    the oldest set.
     """
     old = [each for each in pool.sets if each.outdated and each.replicas]
     if not old:

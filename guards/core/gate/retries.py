@@ -17,10 +17,10 @@ RECONCILE = timedelta(seconds=24)
 work queue.
 """
 RESYNCING_PROVIDERS = ("kubeadm",)
-"""The control-plane providers that are assumed to retry a rejected write at their next periodic resync (`syncPeriod`).
+"""The control-plane providers that are assumed to retry a rejected write at their next periodic resync.
 
-This is used to estimate the time of the next retry. For workers, which Cluster API's core controller manages,
-`syncPeriod` is always taken into account.
+For these providers, the estimated time of the next retry takes `syncPeriod` into account. For worker pools it always
+does, because Cluster API's core controller manages them.
 """
 
 

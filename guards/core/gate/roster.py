@@ -45,7 +45,8 @@ def key_of(pool: Pool) -> str:
 def groups(poll: Poll) -> Iterator[Group]:
     """Yield, for each pool, a `Group` with the pool's machines and its desired number of replicas.
 
-    A deleted pool gets an empty `Group` if the RolloutPermit still lists that pool.
+    A pool that has been deleted gets an empty `Group`, as long as the RolloutPermit's status has stored records about
+    it.
     """
     snapshot, stored = poll.snapshot, gate_of(poll.snapshot).records
     live = [Group(key_of(p), p, snapshot.machines_in(p), 0 if p.deleting else p.replicas) for p in snapshot.pools]
@@ -139,8 +140,8 @@ def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
 def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
     """Return when the oldest outdated machine was created or last updated in place. None if no machine is outdated.
 
-    Only `pool` and the pools after it in the rollout order are considered. Earlier pools are created and rolled out
-    first, so their machines are older anyway. Comparing with them would wrongly suggest that `pool` is rolling out.
+    Only `pool` and the pools that roll out after it are searched. Earlier pools are skipped because their machines are
+    always older, which would make the machines of `pool` look newly replaced.
     """
     pools = pools_in_order(poll)
     later = pools[pools.index(pool) :] if pool else pools

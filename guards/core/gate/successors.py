@@ -17,10 +17,9 @@ from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""How long a run waits for the control plane to start upgrading before it reports that the workers' Kubernetes version
-is incompatible with it.
+"""How long a run waits for the control plane to start upgrading before it reports a version skew with the workers.
 
-The run waits only if the control plane is of a kind that this tool does not support.
+This applies only to control-plane kinds that this tool does not support. For supported kinds, the run does not wait.
 """
 
 

@@ -31,10 +31,10 @@ def never_ready(poll: Poll) -> frozenset[str]:
 
 
 def with_watched_successors(poll: Poll) -> Poll:
-    """Record in the run state that each replacement machine that has never been Ready is still not Ready now.
+    """Record this poll's time for each new machine that has never been Ready, and return the updated poll.
 
-    The time of this confirmation is stored per machine. It is not updated while the status of the machine's Node is
-    unknown. Return the updated poll.
+    The run state thus shows when each such machine was last confirmed as not Ready. A machine keeps its earlier time
+    while the status of its Node is unknown.
     """
     hidden = {m.name for m in others(poll.snapshot) if m.node and is_hidden(m)}
     earlier = {name: at for name, at in poll.memory.never_ready.items() if name in hidden}
@@ -49,9 +49,10 @@ def _tracked(poll: Poll) -> Records:
 
 
 def _stored(poll: Poll) -> Records:
-    """Return the replacement records from the RolloutPermit, or empty ones if the Cluster was recreated.
+    """Return the records of machine replacements that are stored in the RolloutPermit.
 
-    A Cluster restored from a backup keeps its Machines' names, and therefore its records.
+    They are discarded if the Cluster was recreated, meaning that it has a new UID and none of the recorded Machine
+    names. A Cluster restored from a backup keeps those names, so its records are kept.
     """
     stored = gate_of(poll.snapshot).records
     if stored.cluster_uid == poll.snapshot.cluster.uid:
@@ -93,9 +94,10 @@ def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known:
 
 
 def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | None) -> Replacement:
-    """Return a fresh copy of the replacement record, marked with the time at which the machine went out of service.
+    """Return a copy of the replacement record that says when the machine went out of service.
 
-    The machine is deleting, gone or being updated in place, so any progress recorded earlier is discarded.
+    The machine is being deleted, is gone or is being updated in place. Its replacement starts over, so the copy drops
+    any progress recorded earlier.
     """
     at = machine and machine.deleting_since
     fresh = Replacement(
@@ -110,8 +112,8 @@ def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | Non
 def _with_successors(poll: Poll, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
     """Yield the replacement records, each with `successor` set to the new Machine that takes the removed one's place.
 
-    Machines named in `known` are not candidates. A later poll may choose a different Machine, as long as the chosen one
-    has no physical host yet.
+    `known` holds the names of Machines that must not be chosen as a new successor. A later poll may change the choice,
+    until the chosen Machine has a physical host.
     """
     now, staying, names = poll.snapshot.server_time, group.staying, {m.name for m in poll.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]

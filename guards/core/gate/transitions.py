@@ -15,7 +15,10 @@ from guards.core.replacements import Records
 
 
 def revoked(permits: Iterable[Permit], now: datetime, keep: Collection[Permit] = ()) -> tuple[Permit, ...]:
-    """Revoke every permit except those in `keep`. This is safe in any cluster state."""
+    """Return the permits with each one marked as revoked, except those in `keep`.
+
+    Revoking a permit is safe in any cluster state.
+    """
     return tuple(p if p.revoked_at or p in keep else replace(p, revoked_at=now) for p in permits)
 
 

@@ -36,8 +36,8 @@ def may_still_retry(poll: Poll) -> bool:
 def _set_was_rejected(poll: Poll) -> bool:
     """Return whether the admission policy may recently have stopped Cluster API from creating a new MachineSet.
 
-    The policy rejects a new MachineSet if the pool's spec changes while the pool has a permit. It keeps doing so until
-    that permit is revoked.
+    This happens if a pool's spec changes while the pool has a permit to remove a machine. The policy then rejects the
+    new MachineSet until the permit is revoked.
     """
     recent = (p for p in gate_of(poll.snapshot).permits if p.revoked_at and age(p.revoked_at, poll) < LONGEST_BACK_OFF)
     pools = filter(None, (usable_by(permit, poll.snapshot) for permit in recent))
@@ -97,8 +97,8 @@ def _cause(poll: Poll, pool: Pool, permit: Permit, waited: timedelta) -> Iterato
 def _reported(pool: Pool, machine: Machine | None) -> str:
     """Return the error or the failing health conditions that the pool's controller reports. Empty if there are none.
 
-    `machine` is the machine to be removed. Some control-plane providers ignore the health of the etcd member that they
-    remove. For them, the health conditions are left out if `machine` is not Ready, because it may be their cause.
+    `machine` is the machine to be removed. If it is not Ready, it may itself be why the conditions fail. They are then
+    left out if the control-plane provider ignores the health of the etcd member that it removes.
     """
     excused = machine is not None and pool.expendable is not None and not is_ready(machine)
     return pool.blocked or ("" if excused else "; ".join(pool.held_up))

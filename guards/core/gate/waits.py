@@ -36,10 +36,10 @@ ALWAYS: tuple[Feature, ...] = (suspended_in_argo, precondition_waits)
 FOR_DATA: tuple[Feature, ...] = (hooks_after, soak, health_checks)
 SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)
-"""The last group of delays before a machine's removal: waiting for its `beforeMachine` hooks.
+"""The last thing that a machine's removal waits for: its `beforeMachine` hooks.
 
-Each delay is a function that yields reasons to wait. A run goes through the groups in the order ALWAYS, FOR_DATA,
-SCHEDULED, LAST. It asks for an approval only after all earlier delays have ended.
+ALWAYS, FOR_DATA, SCHEDULED and LAST each hold functions that yield reasons to wait, and a run goes through them in that
+order. It asks for an approval only after all earlier delays have ended.
 """
 
 

@@ -31,9 +31,10 @@ def needed(poll: Poll, pool: Pool) -> timedelta:
 
 
 def _checking(poll: Poll, pool: Pool) -> timedelta:
-    """Return the time at the start of a maintenance window that is spent waiting for the health checks.
+    """Return how much time at the start of a maintenance window is spent waiting for the health checks.
 
-    A run that was suspended until the window opens must wait for `stableFor` again.
+    When the window opens and the suspended run resumes, the checks must first keep passing for their `stableFor` period
+    again.
     """
     stable_for = longest_stable_for(poll, pool)
     return stable_for and stable_for + RESUMING

@@ -47,7 +47,7 @@ class Order:
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """The remediation decision for one scope at one poll."""
+    """The decision, at one poll, on whether to reboot or delete a stuck machine of the control plane or the workers."""
 
     order: Order | None = None
     findings: tuple[Finding, ...] = ()
@@ -110,11 +110,13 @@ def _others_answer(machine: Machine, answers: Round) -> bool:
 
 
 def stuck_since(machine: Machine, poll: Poll, ledger: LeaseState) -> datetime:
-    """Return the time from which to measure how long a down machine has been stuck.
+    """Return the time since which a down machine counts as stuck.
 
-    It is the latest of these times: when the machine reached a new lifecycle stage, when the run saw it go down, when
-    it was last remediated, and when Cluster API says that it failed. The last one matters if the machine recovered and
-    failed again between two polls. If Cluster API gives no time, the current time is used.
+    That is the latest of four events: the machine reached a new lifecycle stage, the run saw it go down, it was last
+    remediated, or its Ready condition last changed.
+
+    The Ready condition reveals a machine that recovered and failed again between two polls. If the condition has no
+    timestamp, the current time is used.
     """
     acts = [act.at for act in ledger.acts if act.uid == machine.uid and not act.given_back]
     failed = poll.now - age(machine.ready_since or poll.snapshot.server_time, poll)

@@ -97,7 +97,7 @@ def _unknown(machine: Machine, snapshot: Snapshot) -> list[str]:
 def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
     """Return whether a control-plane machine is proven to have left etcd.
 
-    Remediation may then delete it even if it is outdated.
+    Remediation normally does not delete an outdated machine, but it may delete one that has left etcd.
     """
     if machine.scope is not Scope.CONTROL_PLANE:
         return False

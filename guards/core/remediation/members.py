@@ -35,8 +35,8 @@ def match(
 ) -> Matches:
     """Work out which etcd member belongs to which Machine.
 
-    `target` is the stuck machine. It may lack a member, but each of the `others` must have one. `own` holds the member
-    ID that each of the `others` reported for itself, by Machine UID.
+    `target` is the stuck machine, which may have no member. `others` are the other control-plane machines, which must
+    each have one. `own` maps the UID of each of them to the member ID that it reported for itself.
     """
     machines = (target, *others)
     names = {m.uid: frozenset(_names(m, answers.get(m.uid))) for m in machines}

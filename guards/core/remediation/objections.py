@@ -30,8 +30,8 @@ STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
 """How long the API servers must have been continuously reachable before a machine may be rebooted or deleted.
 
-The delay is needed because all machines appear to be down right after an outage. That time must also include at least
-STEADY_LOOKS polls.
+The run must also have completed at least STEADY_LOOKS polls in that period. It waits because all machines appear to be
+down right after an outage.
 """
 
 WORKING_STAGES = ("booting", "running")
@@ -78,8 +78,8 @@ class Case:
 
     @property
     def slots(self) -> int:
-        """Return the sum of `replicas` over all pools that must be healthy before the stuck machine may be rebooted or
-        deleted.
+        """Return the total desired number of replicas in the pools whose health is checked before the stuck machine is
+        rebooted or deleted.
         """
         return sum(pool.replicas for scope in self._scopes for pool in self.poll.snapshot.pools_of(scope))
 
@@ -286,8 +286,8 @@ def _etcd_hook(case: Case) -> Iterator[Finding]:
 def _data(case: Case) -> Iterator[Finding]:
     """In enforce mode, forbid deleting a stuck machine if data could be lost or no replacement would be created.
 
-    These are the same checks that a run makes before it grants a permit to replace a broken machine. The data checks
-    are skipped for a new machine that was never Ready, because it holds no data.
+    A run makes the same checks before it grants a permit for a broken machine. A new machine that was never Ready holds
+    no data, so it is not checked for data loss.
     """
     poll, machine = case.poll, case.machine
     pool = next((each for each in poll.snapshot.pools_of(machine.scope) if each.name == machine.pool), None)

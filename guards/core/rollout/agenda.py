@@ -35,10 +35,10 @@ SOON = timedelta(seconds=3)
 
 
 def with_rounds(poll: Poll, step: Scope) -> Poll:
-    """Update the machine replacements that the Argo UI displays, and return the poll with that state.
+    """Return the poll with an updated list of the machine replacements that the Argo UI displays.
 
-    Existing replacements move on to their current stage, and newly begun ones are added. Each is stored as a Round: the
-    Argo steps that run one machine's hooks and display its progress.
+    Each listed replacement advances to its current stage, and replacements that have just begun are added. The list
+    determines which Argo steps run each machine's hooks and display its progress.
     """
     display = poll.memory.workflow.display
     if not display.active:
@@ -97,11 +97,11 @@ def next_poll(poll: Poll) -> timedelta:
 
 
 def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield a Round for each replacement in progress. A Round describes the Argo steps that run one machine's hooks and
-    display its progress.
+    """Yield a description (a Round) of the Argo steps for each machine replacement in progress.
 
-    If the current `control-plane` or `workers` step is about to end, no new Round is started, because its Argo steps
-    would only fail. The run's next step then handles that replacement.
+    These steps run the machine's hooks and display its progress in the Argo UI. None are started while the
+    `control-plane` or `workers` step is about to end, because they would only fail. The run's next step then handles
+    the replacement.
     """
     ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
     for record in open_replacements(poll):
@@ -185,11 +185,11 @@ def _record_of(poll: Poll, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """Return `rounds`, with those that are in the way of the round `first` marked as ended.
+    """Return `rounds`, with each round that blocks the round `first` marked as ended.
 
     A round is the Argo steps that run one machine's hooks and display its progress in the UI. Rounds run one at a time,
-    in order. An earlier round is in the way if it would delay the hooks of `first`, or if its machine is no longer the
-    next to be replaced.
+    so an earlier one can block a later one. It is ended if it would delay the hooks of `first`, or if its machine is no
+    longer the next to be replaced.
     """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds

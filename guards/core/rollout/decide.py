@@ -45,8 +45,8 @@ long gaps.
 """
 
 SUSTAINED = (*SUSTAINED_VIOLATIONS, ROLLED)
-"""The cluster states, such as "the rollout is complete", that the step believes only after seeing them in several polls
-in a row.
+"""The conclusions, such as "the rollout is complete", that must hold for several polls in a row before a step acts on
+them.
 
 The step polls more often while it is confirming one of them.
 """

@@ -72,7 +72,7 @@ def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str
 def _is_within_budget(poll: Poll) -> bool:
     """Return whether no machine has failed and no unavailability budget is exceeded.
 
-    If a newer run exists, preflight ends this run as superseded, but only if this function returns true.
+    Only then may preflight end this run early and leave the rollout to a newer run.
     """
     failed = any(_has_failed(machine, poll) for machine in poll.machines)
     return not failed and not any(violations(poll)) and all(map(_is_on_the_way, budgets(poll)))
@@ -166,9 +166,9 @@ def _may_recover(counts: Counts, poll: Poll) -> bool:
 
 
 def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether a scale-up since the last run explains why the budget is exceeded.
+    """Return whether the unavailability budget is exceeded only because of a scale-up since the last run.
 
-    That is so if the budget would be met without the added machines that are still starting.
+    That is the case if the budget is met once the added machines that are still starting are left out of the count.
     """
     pinned = ledger.progress.pinned if ledger.progress else {}
     asked = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
@@ -179,9 +179,9 @@ def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
 
 
 def _is_at_rest(poll: Poll) -> bool:
-    """Return whether the run's pools exist and have nothing to roll out.
+    """Return whether the run has nothing to do: its pools exist, and none of them needs a rollout.
 
-    False if more control-plane machines are down than the budget allows.
+    In addition, the control plane must not have more machines down than the unavailability budget allows.
     """
     scopes = poll.scopes_with_pools
     if not scopes or (Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes):

@@ -1,10 +1,9 @@
 """Find control-plane changes that never triggered a run, so that the periodic resync (`backstop`) can start one.
 
-Finished Workflows are kept for the period RUN_KEPT. So a change within that period that has no Workflow never triggered
-one.
+Finished Workflows are kept for seven days (RUN_KEPT). If a more recent change has no Workflow, its trigger was missed.
 
-Older changes are left to an operator, because their Workflow may simply have been deleted. Also, a new run might roll
-out a later commit that changed only workers.
+Older changes are left to an operator, for two reasons. Their Workflow may have run and been deleted since. And a new
+run might also roll out a later commit that changed only workers.
 """
 
 from dataclasses import dataclass
@@ -38,7 +37,10 @@ class ControlPlaneGeneration:
     """The time since which the spec has not changed. None if the API server does not record it."""
     kind: str = "TalosControlPlane"
     labelled: bool = True
-    """True if this control-plane kind names its Cluster in the cluster-name label, False if in an owner reference."""
+    """True if this kind of control plane identifies its Cluster by the cluster-name label.
+
+    False if it uses an owner reference.
+    """
 
     @property
     def run(self) -> str:

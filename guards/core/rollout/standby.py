@@ -49,8 +49,8 @@ This gives Argo Events time to start a new run, and GitOps time to apply the nex
 
 @dataclass(frozen=True, slots=True)
 class Standby:
-    """The inputs, in addition to the polled cluster state, from which the `wait` step decides
-    whether to keep waiting.
+    """The extra inputs that the `wait` step uses, besides the polled cluster state, to decide whether the run keeps
+    waiting.
     """
 
     step: Scope
@@ -89,10 +89,10 @@ def checked(approval: Approval | None, memory: RunState) -> Approval | None:
 def while_waiting(poll: Poll, step: Scope) -> Poll:
     """Record in the run state what the run is waiting for, and since when.
 
-    The `wait` step calls this at each poll, and the step's whole duration counts as waiting time.
+    The `wait` step calls this at each poll. All the time spent in that step counts as waiting time.
 
-    The run may be blocked by a problem rather than by an intentional delay, such as a soak. The start of that problem
-    is recorded too, so that an operator is alerted if it lasts.
+    If the run is blocked by a problem, rather than by a planned delay such as a soak, also record when the problem
+    began. An operator is alerted if it lasts.
     """
     before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
@@ -155,10 +155,10 @@ REASONS_TO_ROLL: tuple[Callable[[Poll, Standby], Iterator[str]], ...] = (
     _other_approval_is_needed,
     _nothing_is_left,
 )
-"""The functions that decide when the `wait` step ends and the rollout continues. Each one yields its reasons.
+"""The functions that yield reasons to end the `wait` step and continue the rollout.
 
-While any of them yields a reason, the rollout step must not hand the same delay back to the `wait` step. Otherwise the
-run would alternate between the two steps forever.
+While any such reason applies, the rollout step must not return to the `wait` step for the same delay. The `wait` step
+would end at once, and the run would alternate between the two steps forever.
 """
 
 

@@ -66,8 +66,8 @@ class Calls:
     ) -> Response:
         """Send an idempotent request, and retry transient failures until the time or the attempts run out.
 
-        An HTTP error raises an exception, unless its status is in `passes`. The request is a GET or, if `body` is
-        given, a POST that stores nothing, such as an access review.
+        The request is a GET. If `body` is given, it is a POST that stores nothing, such as an access review. An HTTP
+        error raises an exception, but the status codes listed in `passes` are returned to the caller.
         """
         method, budget = "GET" if body is None else "POST", budget or self.budget()
         renewed = False

@@ -50,8 +50,8 @@ class Limits:
     page_bytes: int | None = None
     """The preferred maximum size in bytes of one page of a list response. None if there is no such maximum.
 
-    A larger page is requested again with fewer objects. A page with a single object is limited only by the field
-    `body`.
+    A larger page is requested again with fewer objects. A page with a single object may exceed this size, up to the
+    hard limit in `Limits.body`.
     """
 
 

@@ -83,8 +83,8 @@ class Collection:
 class Watcher:
     """Watches one Kubernetes kind for the life of the process, and restarts the watch after any failure.
 
-    If events may have been missed, it reports the kind as changed. The `turn` argument is a function that blocks until
-    the rate limit allows a request. It is called before each watch.
+    If events may have been missed, it reports the kind as changed. Before each watch request it calls `turn`, a
+    function that blocks until the API rate limit allows the request.
     """
 
     def __init__(

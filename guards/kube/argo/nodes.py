@@ -49,9 +49,8 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 def read_steps(workflow: Object) -> list[Step]:
     """Return the result of each of the Workflow's steps, oldest first.
 
-    A step that ran more than once appears only with its last result. If the preflight step ran again, the results from
-    before that are dropped. If that second preflight covered only the workers, only the workers' earlier results are
-    dropped.
+    A step that ran more than once appears only with its last result. A repeated `preflight` step counts as a fresh
+    start, so the results before it are dropped. If it covered only the workers, the control plane's results are kept.
     """
     found: list[Step] = []
     for name, nodes in executions(workflow):
@@ -80,7 +79,10 @@ def retried(workflow: Object, step: str) -> bool:
 
 
 def position(node: Object) -> tuple[int, ...]:
-    """Return the indices in the node's path. They sort the nodes in the order in which Argo runs them."""
+    """Return the bracketed numbers in an Argo node's name, such as (0, 2) for `run[0].workers[2]`.
+
+    Sorting by them puts the nodes in the order in which Argo runs them.
+    """
     return tuple(map(int, _INDEX.findall(text(node, "name"))))
 
 

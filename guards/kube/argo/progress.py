@@ -1,6 +1,7 @@
 """Set a finished step's progress to 1/1 in Argo.
 
-Argo sums the progress of all pods, so the step's earlier estimate would distort the Workflow's total.
+A running step reports an estimated progress, such as 3/10. Argo adds up the progress of all pods, so a leftover
+estimate would distort the Workflow's total.
 """
 
 from contextlib import suppress
@@ -17,9 +18,11 @@ TRIES = 3
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
     """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
 
-    The progress N/M that the step last reported may include pods that never ran, and Argo would count all M as done.
-    Writing 1/1 to Argo's progress file would not work, because Argo's sidecar reports that file only once a minute, and
-    not when the step ends.
+    While it runs, the step reports an estimate such as 3/20 pods. Once it has finished, Argo would count all 20 as
+    done, even those that never ran.
+
+    Argo's progress file cannot be used for this: Argo's sidecar reports it only once a minute, and not when the step
+    ends.
     """
     with suppress(KubeError):
         for _ in range(TRIES):

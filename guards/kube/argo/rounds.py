@@ -76,10 +76,11 @@ def pools_shown(nodes: Object) -> list[str]:
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
-    """Return the Argo node of the step named `step` (`control-plane` or `workers`), which supervises the rollout.
+    """Return the Argo node of the `control-plane` or `workers` step, whichever `step` names. Empty until Argo has
+    stored it.
 
-    The Workflow can have several such nodes. Each runs in parallel with a loop of per-machine steps, and `sequence`
-    selects one by the `id` input of that loop. Empty until Argo has stored the node.
+    The step can occur several times in a Workflow, each time in parallel with a loop that runs the machines' hooks and
+    displays their progress. `sequence` is the `id` input of that loop, and selects which occurrence to return.
     """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")

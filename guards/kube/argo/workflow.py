@@ -28,10 +28,10 @@ If they are not recorded by then, the run's outcome is unknown.
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""Matches the names of the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
+"""Matches the names of the Argo nodes of the exit handler, and of the steps that run hooks and display progress.
 
-These nodes belong to the exit handler, or to the steps that run each machine's hooks and display its progress. If one
-of the latter fails, the `control-plane` or `workers` step handles that failure.
+These nodes are skipped when searching for a failed custom step that the user added to the Workflow. A failed hook or
+progress step is already handled by the `control-plane` or `workers` step.
 """
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -70,7 +70,7 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
 def judge(workflow: Object, parameters: Parameters) -> Result | None:
     """Return the run's result from the Argo nodes in the Workflow's status, or None while a step is unfinished.
 
-    If steps have failed, the first of them determines the result.
+    If several steps have failed, the result comes from the first one that failed.
     """
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
@@ -155,11 +155,10 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _of_finished(steps: list[Step]) -> Result | None:
-    """Return the result of a run in which no step has failed. Return None if the run had not yet executed all its
-    steps.
+    """Return the result of a run in which no step has failed, or None if the run has not executed all its steps.
 
-    A run can also end with a second `preflight` step, after the `control-plane` step. If that preflight finds the
-    workers up to date, the rollout is complete.
+    A run may repeat `preflight` after the `control-plane` step. If that finds the workers up to date, the run counts as
+    complete without a `workers` step.
     """
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:

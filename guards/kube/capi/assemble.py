@@ -26,9 +26,10 @@ UNSEEN = Sight()
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """The parsed objects of one poll.
+    """The parsed Cluster API objects of one poll.
 
-    `control_plane` is None if the Cluster has no supported one, or it is out of scope.
+    `control_plane` is None if the Cluster has no control plane of a supported kind, or if the run covers only the
+    workers.
     """
 
     cluster: ClusterFacts
@@ -227,9 +228,10 @@ def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> 
 
 
 def _belongs(row: MachineRow, rows: Rows, owners: _Owners) -> tuple[str, str, tuple[str, ...]]:
-    """Return a triple for a Machine: its pool's name, why it is orphaned, and why it is outdated.
+    """Return (pool name, reason for being orphaned, reasons for being outdated) for a Machine.
 
-    For an orphaned Machine, only the reason why it is orphaned is set. For a Machine in a pool, that reason is empty.
+    If the Machine is in a pool, the second value is empty. If it is orphaned, which means that it is in no pool, the
+    other two are empty.
     """
     if row.cluster != rows.cluster.name:
         return "", f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName", ()

@@ -81,8 +81,8 @@ class MachineRow(MachineFacts):
     sight: Sight | None
     """The Machine's health, read from its v1beta2-style conditions. None if it has no such conditions.
 
-    It states whether the Machine is Ready and Available, and whether Cluster API has lost its connection to the
-    workload cluster.
+    The health has three parts: whether the Machine is Ready, whether it is Available, and whether Cluster API has lost
+    its connection to the workload cluster.
     """
     stand_in: Sight | None
     """The Machine's health according to its legacy v1beta1 conditions.
@@ -99,10 +99,10 @@ class MachineRow(MachineFacts):
 
 
 def machine_row(item: Object, version: str, required_conditions: tuple[str, ...] = ()) -> MachineRow:
-    """Parse a Machine.
+    """Parse a Machine object into a MachineRow.
 
-    `required_conditions` may hold entries for both control-plane machines and workers. Only those that apply to this
-    Machine are used.
+    `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only
+    for control-plane machines or only for workers, and are skipped for a Machine of the other role.
     """
     where = NEW[version]
     new, old = bool(items(item, *where)), bool(items(item, *OLD[version]))
@@ -192,12 +192,13 @@ def _sight(item: Object, where: tuple[str, ...]) -> Sight:
 
 
 def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """Return whether each readiness gate of a control-plane Machine is either True, or Unknown due to a failed
+    """Return whether each readiness gate of a control-plane Machine is either True, or Unknown because of a failed
     connection.
 
-    KubeadmControlPlane sets a readiness gate of every Machine to Unknown after a single failed connection to etcd. The
-    result is also True if all of the gates are True. That is because a different controller computes Ready from them,
-    so Ready can stay Unknown for a moment after they recover.
+    A single failed connection to etcd makes KubeadmControlPlane set a readiness gate of every Machine to Unknown.
+
+    The result stays True once all gates have recovered. The Ready condition can still be Unknown for a moment then,
+    because a different controller computes it.
     """
     gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
     unmet = (each for each in gates if each.status is not Ready.TRUE)
@@ -206,7 +207,10 @@ def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
 
 
 def _stand_in(item: Object) -> Sight:
-    """Return the Machine's health from NodeHealthy, for Cluster API before 1.9, whose Ready ignores the Node."""
+    """Return the Machine's health according to its NodeHealthy condition.
+
+    This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
+    """
     healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
     return _judged(item, healthy, healthy, healthy.status)
 

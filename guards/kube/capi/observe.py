@@ -58,17 +58,17 @@ class Observer:
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
     pace: Pace = field(init=False)
-    """Limits how often watch events may trigger a poll.
+    """The rate limiter for polls that watch events trigger.
 
-    The full burst allowance is restored whenever a machine makes progress.
+    It is reset whenever a machine makes progress, which allows a full burst of requests again.
     """
     _whole_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
     _moving: frozenset[Scope] = frozenset()
-    """Where a deleting or not Ready machine has been seen: in the control plane, among the workers, or both.
+    """The parts of the cluster (control plane, workers) in which a machine has been seen deleting or not Ready.
 
-    The pools there are read even if the run does not roll them out. For example, a workers-only run also reads the
-    control plane once one of its machines is down.
+    Their pools are read even if the run does not roll them out. For example, a workers-only run also reads the control
+    plane once a control-plane machine is down.
     """
     _workers: frozenset[str] = frozenset()
     """The UIDs of the worker Machines that were not being deleted at the last poll.
@@ -76,14 +76,15 @@ class Observer:
     If one of them has since begun deleting or is gone, the MachineSets and MachineDeployments are listed again.
     """
     _denied: str = ""
-    """A note with the API error that prevented reading the pools that this run does not roll out.
+    """A message with the API error that prevented reading the pools outside this run's scope, such as the workers in a
+    control-plane run.
 
-    Empty if there was none.
+    Empty if there was no such error.
     """
     _adapter: Adapter | None = None
-    """The provider-specific parser that last read the control-plane object.
+    """The parser for the control-plane provider, as detected at the last read of the control-plane object.
 
-    It is tried before the other parsers until all objects are listed again.
+    The next poll tries this parser first. It is forgotten whenever a poll lists all objects again.
     """
     _generation: int | None = None
     """The control plane's generation at the last poll."""
@@ -195,9 +196,8 @@ class Observer:
     def _may_be_upgraded(self, control_plane: rows.PoolRow, machines: list[rows.MachineRow]) -> bool:
         """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
 
-        This cannot be seen directly, because reads at the old API version do not show the new fields. So an upgrade is
-        suspected if the control plane's generation has changed, or if a Machine has the newer provider's pre-terminate
-        hook.
+        Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
+        generation has changed, or a Machine has the newer provider's pre-terminate hook.
         """
         preferred, current = registry.of_kind(control_plane.kind)[0], self._adapter
         if current is None or current.provider == preferred.provider:
@@ -221,10 +221,11 @@ class Observer:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
     def _with_origins(self, seen: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
-        """Return the polled objects (`seen`), extended with the templates and bootstrap configs from which the
-        control-plane machines were created.
+        """Return `seen`, the objects read in this poll, with details added about how each control-plane machine was
+        created.
 
-        Machines that are being deleted are skipped.
+        The details are the machine's infrastructure template and its bootstrap config. Machines that are being deleted
+        are skipped.
         """
         if not adapter.compares_origins:
             return seen

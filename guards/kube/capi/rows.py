@@ -61,12 +61,11 @@ class PoolRow:
     created_at: datetime
     status_replicas: int
     template: Template = NO_TEMPLATE
-    """MachineDeployment and MachineSet: the machine template."""
+    """The machine template. Set only for a MachineDeployment or a MachineSet."""
     move_sources: tuple[str, ...] = ()
-    """The names of the MachineSets that are handing their Machines over for an in-place update, according to this
-    MachineSet's annotations.
+    """The names of the MachineSets whose Machines are being moved to another MachineSet for an in-place update.
 
-    If this MachineSet is handing over Machines itself, its own name is included.
+    The names come from this MachineSet's annotations. They include its own name if its own Machines are being moved.
     """
     ready: int | None = None
     """The `readyReplicas` in a MachineSet's status, which is the same field that the admission policy reads.

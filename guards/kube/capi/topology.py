@@ -59,11 +59,11 @@ def topology_name(deployment: Object) -> str:
 
 
 def pending_for_control_plane(topology: Topology | None, version: str) -> str:
-    """Return a message if Cluster API's topology controller has yet to write the next Kubernetes version to the control
-    plane. Otherwise return "".
+    """Return a message if the control plane is still waiting to be given its next Kubernetes version, or else "".
 
-    An upgrade across several minor versions passes through intermediate versions. Nothing is pending while the control
-    plane is at the current intermediate version, because the workers may have to catch up first.
+    Cluster API's topology controller sets that version. In an upgrade across several minor versions, it sets each
+    intermediate version in turn. A control plane at the current intermediate version does not count as waiting, because
+    the workers may have to catch up first.
     """
     if topology is None or version in (topology.version, topology.step):
         return ""

@@ -72,12 +72,13 @@ def old_kubelet(item: Object) -> str:
 
 
 def sources(machine_set: Object) -> tuple[str, ...]:
-    """Return the names of the MachineSets that are handing over Machines for an in-place update, according to this
-    set's annotations.
+    """Return the names of the old MachineSets whose Machines are moving to a new set for an in-place update.
 
-    The result includes this set if it has a move-to annotation, and the sets that its receive-from annotation lists.
-    The move-to annotation alone is not enough. It is written together with the old set's scale-down, which the gate
-    rejects, while the write of receive-from is admitted.
+    The names come from two annotations of `machine_set`. If it has the move-to annotation, it is such an old set
+    itself. Its receive-from annotation lists other old sets.
+
+    Both are needed, because the gate can block the move-to annotation: Cluster API writes it in the same request that
+    scales down the old set. The gate does not block the receive-from annotation.
     """
     own = (machine_set["metadata"]["name"],) if annotation(machine_set, _MOVES_TO) else ()
     return (*own, *_listed(machine_set, _RECEIVES_FROM))

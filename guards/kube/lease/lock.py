@@ -87,9 +87,9 @@ class LeaseLock:
 
     @property
     def renewed_at(self) -> datetime | None:
-        """Return when this run last renewed the Lease before the current pod started, for example before a pod restart.
+        """Return when an earlier pod of this run last renewed the Lease, for example before a pod restart.
 
-        Return None if this run did not hold the Lease when the pod first read it.
+        Return None if this run did not hold the Lease when the current pod first read it.
         """
         return self._renewed_at
 
@@ -129,7 +129,7 @@ class LeaseLock:
         return reason
 
     def _was_ours(self, ledger: LeaseState) -> bool:
-        """Return whether any pod of this run has written this Lease state."""
+        """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
         runs = {ledger.progress_run, *(act.run for act in ledger.acts)}
         return self.me.uid in runs | ({ledger.outcome.run} if ledger.outcome else set())
 

@@ -97,7 +97,7 @@ def test_export_rejects_a_patch_that_uses_the_generic_installer_image_for_talos_
     assert refused(site_with(tmp_path, [image % 14, image % 13])) == []
 
 
-def test_talos_patch_that_conflicts_only_under_a_newer_bootstrap_provider_gives_a_warning(tmp_path: Path) -> None:
+def test_export_warns_if_a_talos_patch_would_fail_with_a_newer_bootstrap_provider(tmp_path: Path) -> None:
     kubelet = "machine: {kubelet: {clusterDNS: [10.0.0.10]}}"
     (warning,), _ = checked(site_with(tmp_path, [kubelet], "v1.14"))
     assert "KubeletConfig" in warning

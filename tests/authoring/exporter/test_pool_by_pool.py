@@ -42,7 +42,7 @@ def versions(root: Path) -> dict[str, Any]:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("order", [POOLS, POOLS[::-1]])
-def test_exporting_one_pool_at_a_time_changes_only_that_pool_and_ends_the_same_as_a_full_export(
+def test_export_with_the_only_option_changes_the_manifests_of_just_the_named_pool(
     order: tuple[str, ...], site: Site, tmp_path: Path
 ) -> None:
     export(with_version(site, "v1.35.0"), tmp_path)

@@ -62,7 +62,7 @@ def test_unchanged_config_exports_same_objects_as_earlier_release(case: str, emp
 
 @pytest.mark.parametrize("flags", [(), ("--check",), ("--only", "lab-cp"), ("--only", "lab-workers")])
 @pytest.mark.parametrize(("case", "named"), [("values", "machine.nodeLabels.rack"), ("bom", "keepBom")])
-def test_export_fails_if_this_release_parses_a_talos_patch_differently_than_the_earlier_export_did(
+def test_export_fails_if_upgrading_this_tool_would_change_an_already_exported_talos_patch(
     case: str, named: str, flags: tuple[str, ...], tmp_path: Path
 ) -> None:
     restored(tmp_path, case)
@@ -74,9 +74,7 @@ def test_export_fails_if_this_release_parses_a_talos_patch_differently_than_the_
 
 
 @pytest.mark.parametrize("case", ["values", "bom"])
-def test_old_config_with_ambiguous_patch_values_or_a_byte_order_mark_can_be_loaded_but_not_exported(
-    case: str, tmp_path: Path
-) -> None:
+def test_old_config_with_ambiguous_talos_patches_still_loads_but_export_refuses_it(case: str, tmp_path: Path) -> None:
     restored(tmp_path, case)
     before, site = everything(tmp_path), Site.load(tmp_path / "rollout.yaml")
     for each in (site, site.model_copy(update={"monitoring": True})):
@@ -93,7 +91,7 @@ def test_export_rejects_ambiguous_unquoted_patch_values_even_if_the_output_folde
     assert not (tmp_path / "overlay").exists()
 
 
-def test_exported_objects_stay_the_same_after_fixing_ambiguous_patch_values_as_the_error_suggests(
+def test_applying_the_suggested_fix_for_ambiguous_patch_values_leaves_the_exported_objects_unchanged(
     tmp_path: Path,
 ) -> None:
     before = restored(tmp_path, "values")
@@ -115,7 +113,7 @@ def test_quoted_values_in_talos_patches_are_exported_verbatim(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("resaved", [False, True])
-def test_keep_bom_option_keeps_exported_objects_the_same_even_if_a_patch_loses_its_byte_order_mark(
+def test_keep_bom_option_reproduces_an_older_export_of_a_patch_file_that_had_a_byte_order_mark(
     resaved: bool, tmp_path: Path
 ) -> None:
     before = restored(tmp_path, "bom")
@@ -150,7 +148,9 @@ def as_windows_checks_out(folder: Path, mark: bytes = b"") -> None:
         path.write_bytes(mark + data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n"))
 
 
-def test_export_fails_on_a_previously_exported_byte_order_mark_even_with_crlf_line_endings(tmp_path: Path) -> None:
+def test_export_fails_if_an_earlier_export_contains_a_byte_order_mark_even_in_a_windows_checkout(
+    tmp_path: Path,
+) -> None:
     restored(tmp_path, "bom")
     as_windows_checks_out(tmp_path)
     assert run(tmp_path)[0] == 2

@@ -21,7 +21,7 @@ def backstop(rich_files: Any) -> dict[str, Any]:
     return rich_files[TEMPLATE][0]
 
 
-def test_backstop_is_not_exported_by_default(files: Any) -> None:
+def test_periodic_resync_cron_workflow_is_not_exported_by_default(files: Any) -> None:
     assert not [name for name in files if "backstop" in name or "cron" in name]
     assert "backstop" not in repr(files)
 

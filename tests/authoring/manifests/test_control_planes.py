@@ -77,7 +77,7 @@ def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
     )
 
 
-def test_periodic_resync_is_given_the_control_plane_kinds_only_if_some_cluster_does_not_use_talos() -> None:
+def test_periodic_resync_template_lists_the_control_plane_kinds_unless_all_clusters_use_talos() -> None:
     def told(site: Site) -> str | None:
         (step,) = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
@@ -100,7 +100,7 @@ def test_cluster_level_control_plane_service_account_overrides_top_level_one() -
     assert all(f"'system:serviceaccount:{each}:kcp'" in json.dumps(policy(found)) for each in ("shared", "own"))
 
 
-def test_run_parameters_carry_provider_and_enable_remediation_only_for_talos() -> None:
+def test_remediation_is_enabled_for_a_talos_cluster_but_not_for_a_kubeadm_cluster() -> None:
     values = site_values(site({}, KUBEADM, remediation={"enabled": True}))
     runs = [read_parameters({"clusterName": name, "maxRemediations": "", "siteValues": values}) for name in "ab"]
     assert [(run.control_plane_provider, run.max_remediations) for run in runs] == [("talos", 2), ("kubeadm", 0)]
@@ -141,7 +141,7 @@ def test_invalid_or_provider_incompatible_config_keys_are_rejected(
         ({"Paused": "True"}, 2, "Suspended", False),
     ],
 )
-def test_argo_cd_health_of_a_kubeadm_control_plane_follows_its_conditions_and_shows_a_held_rollout(
+def test_argo_cd_health_of_a_kubeadm_control_plane_is_derived_from_its_conditions(
     changes: dict[str, str], generation: int, status: str, held: bool
 ) -> None:
     (script,) = (lua for kind, lua in checks(site(enforce=True, **KUBEADM)).items() if "Kubeadm" in kind.name)

@@ -66,7 +66,9 @@ def test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds(
 
 
 @pytest.mark.parametrize("change", [{"spec": {"paused": True}}, {"status": None}, {"status": {"phase": "Failed"}}])
-def test_paused_new_or_failed_machine_deployment_is_reported_healthy(change: Object, ours: dict[str, str]) -> None:
+def test_exported_argo_cd_check_reports_a_paused_new_or_failed_machine_deployment_as_healthy(
+    change: Object, ours: dict[str, str]
+) -> None:
     """Argo CD's built-in check would wait forever or fail the sync, so the control plane would never be applied."""
     deployment = at("created", DEPLOYMENTS) | change
     if change.get("status", {}) is None:

@@ -186,14 +186,14 @@ def test_error_for_invalid_python_hook_names_the_hook_the_cause_and_the_fix(
         ("beforeRollout", DRAIN | {"inputs": ["successor_node"]}, "", "successor_node"),
     ],
 )
-def test_hook_requiring_a_value_unavailable_in_its_phase_is_rejected(
+def test_config_is_invalid_if_a_hook_requires_an_input_that_is_always_empty_in_its_phase(
     phase: str, hook: Any, code: str, value: str, tmp_path: Path
 ) -> None:
     with pytest.raises(SiteError, match=f"{phase} hook .* requires {value}, which is always empty in {phase}.*Next: "):
         by_name(written(tmp_path, {phase: [hook]}, code))
 
 
-def test_hook_parameters_with_str_annotations_or_own_defaults_are_accepted(tmp_path: Path) -> None:
+def test_hook_function_may_have_parameters_that_are_annotated_as_str_or_have_default_values(tmp_path: Path) -> None:
     code = "@script()\ndef hook(node: 'str', pool: str | None = None, rook_namespace='', mode: int = 1): pass"
     assert mine(tmp_path, code)
 
@@ -213,7 +213,7 @@ def test_hook_parameter_with_default_is_allowed_in_every_phase(tmp_path: Path) -
         (["a"], ["mine"], ""),
     ],
 )
-def test_after_hook_that_needs_a_before_hooks_result_is_rejected_if_that_hook_is_missing_or_ambiguous(
+def test_config_is_rejected_if_it_is_unclear_which_before_hook_supplies_the_input_of_an_after_hook(
     top: list[str], pool: list[str], error: str, tmp_path: Path
 ) -> None:
     given = {BEFORE: named(*top), "afterMachine": [MINE]}
@@ -240,7 +240,9 @@ def test_container_hook_gets_every_value_as_environment_variable(tmp_path: Path)
     assert {"name": "channel", "value": "ops"} in found["before-machine"]["steps"][0][0]["arguments"]["parameters"]
 
 
-def test_template_ref_hooks_default_to_hook_service_account_and_longest_timeout_among_them(tmp_path: Path) -> None:
+def test_workflow_defaults_use_the_hook_service_account_and_the_longest_template_ref_hook_timeout(
+    tmp_path: Path,
+) -> None:
     given = {BEFORE: [DRAIN, NOTIFY | {"timeout": "2h"}], "afterMachine": [DRAIN | {"timeout": "1h"}]}
     site = Site.load(written(tmp_path, given))
     fields = {"serviceAccountName": "capi-rollout-hook", "templateDefaults": {"activeDeadlineSeconds": 3600}}

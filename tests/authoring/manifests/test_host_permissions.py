@@ -63,7 +63,9 @@ def test_two_installations_share_no_cluster_scoped_name() -> None:
     assert len(names) == len(set(names)) == 4
 
 
-def test_kustomize_builds_the_bundle_with_the_cluster_role(tool: Callable[[str], str], tmp_path: Path) -> None:
+def test_kustomize_build_of_the_install_overlay_includes_the_cluster_role_for_the_host_check(
+    tool: Callable[[str], str], tmp_path: Path
+) -> None:
     config = site("MetalMachine")
     export(config, tmp_path)
     built = subprocess.run(

@@ -85,7 +85,7 @@ def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     assert (lost.enforce, lost.max_remediations) == (False, 0)
 
 
-def test_argo_cd_health_script_builds_the_submit_command_without_containing_a_list_of_cluster_names() -> None:
+def test_argo_cd_health_script_takes_the_cluster_name_for_its_submit_command_from_the_checked_object() -> None:
     site = Site.model_validate(fleet(60, spread=True))
     (script,) = (lua for kind, lua in checks(site).items() if kind.name == "MachineDeployment")
     status = {"conditions": [{"type": "RollingOut", "status": "True"}]}
@@ -104,7 +104,9 @@ def test_export_rejects_oversized_object_and_names_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-def test_export_only_adds_objects_when_clusters_are_added_and_cleans_up_when_they_are_removed(tmp_path: Path) -> None:
+def test_export_keeps_existing_objects_when_clusters_are_added_and_deletes_those_of_removed_clusters(
+    tmp_path: Path,
+) -> None:
     def stored(count: int) -> set[tuple[str, str]]:
         export(Site.model_validate(fleet(count, spread=True)), tmp_path)
         folder = tmp_path / "overlay/management/capi-rollout"

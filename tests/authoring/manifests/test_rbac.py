@@ -85,7 +85,9 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
     }
 
 
-def test_runner_gets_both_roles_when_cluster_shares_the_argo_namespace(watch_site: Site, parsed: Any) -> None:
+def test_runner_gets_both_workflow_and_cluster_permissions_if_the_cluster_is_in_the_argo_namespace(
+    watch_site: Site, parsed: Any
+) -> None:
     document = watch_site.model_dump(by_alias=True)
     document["argo"]["namespace"] = "default"
 

@@ -113,7 +113,7 @@ def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_
     assert (text.count(": &settings |\n"), text.count(": *settings\n")) == (1, len(inputs(plain.load(text))) - 1)
 
 
-def test_exported_template_has_no_yaml_anchor_for_run_settings_if_the_config_sets_none(watch_site: Site) -> None:
+def test_exported_template_omits_the_settings_yaml_anchor_if_the_config_has_no_run_settings(watch_site: Site) -> None:
     assert "&settings" not in rendered(watch_site)[FILE]
 
 

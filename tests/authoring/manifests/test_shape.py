@@ -62,7 +62,9 @@ def test_every_pod_names_its_service_account(built: Template) -> None:
         assert pod["serviceAccountName"] in ({"capi-rollout-hook"} if pod["name"].startswith("hook-") else ours)
 
 
-def test_only_queue_templates_hold_the_semaphore(configured: Site, built: Template) -> None:
+def test_semaphore_for_max_concurrent_clusters_is_set_only_on_the_two_queue_templates(
+    configured: Site, built: Template
+) -> None:
     holders = [each["name"] for each in built["spec"]["templates"] if "synchronization" in each]
     assert holders == (["queue-control-plane", "queue-workers"] if configured.max_concurrent_clusters else [])
     assert set(holders) <= set(QUEUES)
@@ -83,7 +85,7 @@ def test_all_step_templates_declare_the_same_input_parameters_as_the_preflight_t
     assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)
 
 
-def test_in_watch_mode_each_workflow_step_uses_an_argo_template_of_its_own_name_without_arguments(
+def test_in_watch_mode_each_step_has_the_same_name_as_its_argo_template_and_takes_no_arguments(
     watch_site: Site,
 ) -> None:
     built = build(watch_site)

@@ -100,7 +100,7 @@ def test_triggered_workflow_name_is_unchanged_from_previous_release(name: str) -
     assert triggered_workflow(name, UID, 7) == before or not WORKFLOW.fullmatch(before)
 
 
-def test_large_generation_appears_as_integer_in_workflow_name(sensor: Sensor) -> None:
+def test_large_control_plane_generation_number_appears_as_a_plain_integer_in_the_workflow_name(sensor: Sensor) -> None:
     (name, *_) = sensor["triggers"][0]["template"]["k8s"]["parameters"]
 
     made = sprig(name["src"]["dataTemplate"], event("homelab-control-plane", UID, 1_234_567))

@@ -103,7 +103,7 @@ def test_every_orchestrator_service_account_is_in_the_reserved_list(rich_site: S
     assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
 
 
-def test_hook_service_accounts_get_only_workflowtaskresults_access_and_only_the_default_is_created(
+def test_service_accounts_of_hooks_get_access_to_workflowtaskresults_and_nothing_else(
     tmp_path: Path,
 ) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [NOTIFY | {"serviceAccountName": "rook"}]}))
@@ -136,7 +136,7 @@ def test_with_hooks_method_rejects_unknown_cluster_or_pool_and_invalid_hooks(
         site.with_hooks(**given)
 
 
-def test_with_hooks_method_raises_unless_enforce_mode_is_on(watch_site: Site) -> None:
+def test_adding_hooks_from_python_raises_an_error_in_watch_mode(watch_site: Site) -> None:
     with pytest.raises(SiteError, match="needs enforce: true"):
         watch_site.with_hooks(before_machine=[Hook(**NOTIFY)])
 
@@ -187,7 +187,7 @@ def test_pool_version_and_replicas_are_required_if_export_generates_the_clusters
         assert error in str(caught.value)
 
 
-def test_config_error_if_an_after_hook_needs_a_before_hooks_result_but_some_pool_has_no_before_hook(
+def test_config_is_invalid_if_an_after_machine_hook_needs_the_result_of_a_missing_before_machine_hook(
     tmp_path: Path,
 ) -> None:
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}

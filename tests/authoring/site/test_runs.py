@@ -61,7 +61,7 @@ def test_configured_parameters_become_workflow_template_defaults(written: Any) -
     assert values["controlPlaneTimeout"] == "45m"
 
 
-def test_cli_uses_run_parameters_from_the_config_file_without_adding_them_to_the_workflows_arguments(
+def test_cli_does_not_copy_run_parameters_from_the_config_file_into_the_workflow_arguments(
     written: Any,
 ) -> None:
     path = written(RUNS)

@@ -183,7 +183,7 @@ def test_api_resource_name_is_the_lowercase_plural_of_the_kind(kind: str, resour
     assert pluralized(kind) == resource
 
 
-def test_single_infrastructure_entry_equals_list_of_one(repository: Path) -> None:
+def test_infrastructure_key_in_the_config_accepts_a_single_entry_in_place_of_a_list(repository: Path) -> None:
     document = load(repository / "rollout.yaml").model_dump(by_alias=True)
     listed = Site.model_validate(document)
     (document["clusters"][0]["infrastructure"],) = document["clusters"][0]["infrastructure"]

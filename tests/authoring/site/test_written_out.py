@@ -42,7 +42,7 @@ def test_pools_inherit_defaults_unless_they_override_them() -> None:
     assert own == {"version": "v1.36.1", "replicas": 5, "name": "b"}
 
 
-def test_default_patches_are_validated_even_without_pools() -> None:
+def test_talos_patches_under_the_defaults_key_are_validated_even_if_the_config_has_no_pools() -> None:
     found, mistakes = read("defaults:\n  strategicPatches:\n  - machine: {}\n  - machin: {}\n", Path("/"))
     assert found["defaults"]["strategicPatches"] == ["machine: {}\n", "machin: {}\n"]
     assert [each.split(",")[0] for each in mistakes] == ["f:4: machin is not part of a Talos configuration"]

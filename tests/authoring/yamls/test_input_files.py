@@ -63,7 +63,7 @@ def test_config_loads_identically_from_utf8_utf8_with_bom_or_utf16_and_with_lf_o
         SITE.replace("defaults: {", "defaults: {x-note: 1, "),
     ],
 )
-def test_empty_notify_mapping_and_x_prefixed_keys_do_not_change_the_loaded_config(
+def test_config_loader_ignores_extension_keys_starting_with_x_and_an_empty_notify_section(
     text: str, plain: Site, tmp_path: Path
 ) -> None:
     assert load(saved(tmp_path, text)) == plain

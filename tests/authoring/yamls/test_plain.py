@@ -68,6 +68,6 @@ def test_importing_hera_does_not_change_dump_output() -> None:
 
 
 @pytest.mark.parametrize("text", ["a: 1\na: 2\n", "b: {a: 1, a: 2}\n"])
-def test_a_key_given_twice_is_refused(text: str) -> None:
+def test_loading_yaml_with_a_duplicate_key_raises_an_error(text: str) -> None:
     with pytest.raises(yaml.YAMLError, match="key 'a' is given twice"):
         yamls.load(text)

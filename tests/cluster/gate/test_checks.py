@@ -191,7 +191,7 @@ def prometheus(management: object, debian_program: Callable[[str, str], str], tm
     server.close()
 
 
-def test_next_removal_and_the_end_of_the_run_wait_while_a_prometheus_check_fails_or_is_unreachable(
+def test_rollout_waits_while_a_prometheus_check_fails_or_prometheus_is_unreachable(
     prometheus: Prometheus, new_lab: NewLab
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2})

@@ -22,7 +22,7 @@ def revisions(lab: Lab) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("revision", [3, 1, 0], ids=["new-template", "revert-to-empty-set", "revert-to-permitted-set"])
-def test_cluster_api_removes_no_machine_while_the_gate_rejects_a_machine_deployments_new_revision(
+def test_cluster_api_removes_no_machine_while_the_gate_rejects_a_new_machine_set_revision(
     new_lab: NewLab, revision: int
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2})
@@ -49,7 +49,7 @@ def test_cluster_api_removes_no_machine_while_the_gate_rejects_a_machine_deploym
 
 
 @pytest.mark.parametrize(("layout", "up_to_date"), [(TALOS, (None, None)), (KUBEADM, (3, 0))], ids=["talos", "kubeadm"])
-def test_the_cluster_reports_the_replicas_of_its_control_plane(
+def test_status_of_the_cluster_object_reports_the_control_planes_replica_counts(
     new_lab: NewLab, layout: Layout, up_to_date: tuple[int | None, int | None]
 ) -> None:
     """The Talos provider implements the v1beta1 contract without `updatedReplicas`, so `upToDateReplicas` is absent."""

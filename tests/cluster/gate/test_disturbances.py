@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @pytest.mark.parametrize("pools", [{CP: 3}, {WEB: 2, CP: 1, DB: 1}], ids=["control-plane", "workers"])
-def test_machine_failure_still_revokes_a_permit_after_the_admission_policy_binding_was_recreated(
+def test_recreated_admission_policy_binding_still_blocks_a_removal_whose_permit_was_revoked(
     new_lab: NewLab, pools: dict[str, int]
 ) -> None:
     """The admission policy must see the revocation: a stale cached RolloutPermit would still allow the removal."""
@@ -41,7 +41,7 @@ def test_machine_failure_still_revokes_a_permit_after_the_admission_policy_bindi
     assert lab.available(pool, 1) == pools[pool]
 
 
-def test_powered_off_worker_holds_the_rollout_until_marked_for_deletion(new_lab: NewLab) -> None:
+def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_annotation(new_lab: NewLab) -> None:
     """Cluster API does not delete a Machine with an Unknown Node first, so a permit would remove a healthy machine."""
     lab = new_lab({CP: 1, WEB: 3})
     off = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
@@ -95,7 +95,7 @@ def test_burst_of_twenty_commits_ends_the_run_and_a_new_run_completes_the_rollou
     assert (lab.available(CP, 21), lab.available(WEB, 21)) == (3, 2)
 
 
-def test_workers_only_run_fails_and_lets_the_queued_run_start_if_the_control_plane_spec_changes(
+def test_workers_only_run_fails_if_the_control_plane_spec_changes_so_that_the_next_run_can_start(
     new_lab: NewLab,
 ) -> None:
     """The workers run must release the mutex to the run that is queued behind it."""

@@ -42,7 +42,9 @@ def test_ten_clusters_are_rolled_out_three_at_a_time(management: Management, tmp
         assert [(lab.seen.violations(), lab.available(WEB, 1)) for lab in enforced] == [([], 1)] * CLUSTERS
 
 
-def test_only_an_actively_working_run_holds_the_fleet_semaphore(management: Management, tmp_path: Path) -> None:
+def test_max_concurrent_clusters_limit_counts_only_runs_that_are_actively_rolling_out(
+    management: Management, tmp_path: Path
+) -> None:
     """The many notification Secrets make the exporter move each cluster's settings, including `enforce`, into a
     ConfigMap.
     """

@@ -163,7 +163,9 @@ def test_before_machine_hook_runs_again_when_the_predicted_worker_changes(new_la
 
 
 @pytest.mark.deep
-def test_hooks_get_the_right_inputs_after_a_run_is_stopped_terminated_or_retried(new_lab: NewLab) -> None:
+def test_hooks_receive_the_run_outcome_and_earlier_hook_results_after_a_stop_terminate_or_retry(
+    new_lab: NewLab,
+) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks())
     direct(lab, beforeMachine="hang")
     lab.commit(1, WEB)

@@ -96,7 +96,7 @@ def test_a_second_commit_during_an_update_needs_a_new_run_and_new_permits(new_la
     assert sorted(each.machine for each in lab.seen.departures) == sorted([twice, *machines])
 
 
-def test_hung_in_place_update_in_watch_mode_can_be_paused_with_brake_or_the_suggested_commands(new_lab: NewLab) -> None:
+def test_brake_command_pauses_a_machine_whose_in_place_update_hangs(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, enforce=False)
     with updating_in_place(lab) as extension:
         extension.seconds = math.inf

@@ -34,7 +34,7 @@ def assert_all_replaced_in_order(lab: Lab, pools: dict[str, int]) -> None:
     assert {grant.down for grant in lab.seen.grants} == {0}
 
 
-def test_a_commit_is_held_until_a_run_permits_each_machine(new_lab: NewLab) -> None:
+def test_gate_blocks_the_rollout_of_a_commit_until_a_run_grants_a_permit_for_each_machine(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3}, layout=KUBEADM)
     lab.commit(1, CP)
     lab.assert_held(5)

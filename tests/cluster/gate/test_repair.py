@@ -60,7 +60,9 @@ def test_unavailable_worker_is_removed_first_even_if_its_pool_is_not_the_first_t
     assert (lab.available(WEB, 1), lab.available(DB, 1)) == (1, 2)
 
 
-def test_pool_scaled_down_while_the_gate_blocks_its_rollout_ends_with_the_new_replica_count(new_lab: NewLab) -> None:
+def test_rollout_reaches_the_new_replica_count_if_the_pool_was_scaled_down_while_blocked_by_the_gate(
+    new_lab: NewLab,
+) -> None:
     """The controller combines scaling from 5 to 3 and the rollout's first removal into one MachineSet update, from 5 to
     2.
     """
@@ -86,7 +88,9 @@ def test_control_plane_scale_down_is_held_until_a_run_permits_it(new_lab: NewLab
     assert lab.seen.most_outstanding == 1
 
 
-def test_run_fails_if_a_missing_worker_and_the_control_plane_upgrade_wait_for_each_other(new_lab: NewLab) -> None:
+def test_run_fails_on_a_deadlock_between_recreating_a_deleted_worker_and_upgrading_the_control_plane(
+    new_lab: NewLab,
+) -> None:
     """Cluster API creates no worker during a control-plane upgrade, and the missing worker uses up the budget."""
     lab = new_lab({CP: 3, WEB: 1})
     (worker,) = lab.machines(WEB)

@@ -108,7 +108,7 @@ def test_control_plane_upgrade_waits_for_a_draining_worker_to_be_deleted_and_the
 
 
 @pytest.mark.deep
-def test_after_a_git_revert_a_new_machine_that_was_never_ready_is_removed_despite_a_failing_check(
+def test_failing_check_does_not_block_removing_a_never_ready_new_machine_after_a_git_revert(
     new_lab: NewLab,
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=CHECKED)

@@ -32,7 +32,7 @@ def finish(lab: Lab, run: Run) -> None:
     assert "currentSets" not in lab.seen.status
 
 
-def test_controller_cannot_use_a_permit_that_was_granted_before_a_new_commit(new_lab: NewLab) -> None:
+def test_new_commit_invalidates_a_permit_that_the_controller_has_not_used_yet(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     run = with_unused_permit(lab)
     lab.commit(2, WEB)

@@ -63,7 +63,7 @@ def prepared(workload: Workload) -> str:
 
 
 @pytest.mark.parametrize("values", [{}, SCALE_DOWN], ids=["replacement", "scale-down"])
-def test_hook_deletes_the_pvcs_and_pod_of_the_replaced_nodes_instance_only_once(
+def test_hook_deletes_the_postgres_pod_and_pvcs_of_the_removed_node_and_does_nothing_if_run_again(
     workload: Workload, prepared: str, values: dict, capfd: pytest.CaptureFixture[str]
 ) -> None:
     assert json.loads(prepared) == {"claims": [uuid("pg-2"), uuid("pg-2-wal")]}
@@ -99,7 +99,7 @@ def test_hook_deletes_the_pvcs_of_a_postgres_instance_that_has_no_pod(workload: 
 
 
 @pytest.mark.parametrize("ready", [True, False], ids=["Ready", "replaying WAL"])
-def test_refuses_to_destroy_a_running_instance(workload: Workload, prepared: str, ready: bool) -> None:
+def test_hook_refuses_to_destroy_a_running_postgres_instance(workload: Workload, prepared: str, ready: bool) -> None:
     workload.objects["pods"][1] = pod("pg-2", ready, "running")
     workload.refuses(destroy, "db/pg-2 runs", prepared=prepared)
 

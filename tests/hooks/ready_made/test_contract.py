@@ -41,7 +41,7 @@ def test_config_example_in_each_ready_made_hooks_docstring_names_real_hooks_and_
 
 @DESTRUCTIVE
 @pytest.mark.parametrize("prepared", ["", "{", "null", "[]", "{}", "a log line", NUMBERS])
-def test_destructive_hook_refuses_to_run_if_the_output_of_its_before_machine_hook_is_missing_or_invalid(
+def test_destructive_hook_refuses_to_run_without_valid_output_from_its_before_machine_hook(
     workload: Workload, hook: Any, prepared: str
 ) -> None:
     workload.refuses(hook, "were recorded for workers-old.*then close the replacement", prepared=prepared)

@@ -91,7 +91,9 @@ def test_retried_hook_reaches_the_same_result_after_any_kubectl_command_fails(
 
 
 @pytest.mark.usefixtures("prepared")
-def test_disk_with_scheduling_disabled_stays_disabled_after_the_hook_replaces_it(workload: Workload) -> None:
+def test_hook_keeps_scheduling_disabled_when_it_replaces_a_longhorn_disk_that_had_it_disabled(
+    workload: Workload,
+) -> None:
     workload.objects[NODES][0]["spec"]["disks"]["default"]["allowScheduling"] = False
     workload.run(replace, prepared=workload.run(record))
     assert workload.objects[NODES][0]["spec"]["disks"] == {NEW_NAME: DISK | {"allowScheduling": False}}
@@ -105,7 +107,7 @@ def test_hook_refuses_to_replace_a_disk_unless_longhorn_reports_a_changed_filesy
     workload.refuses(replace, "a disk of w1 may have survived", prepared=prepared)
 
 
-def test_hook_refuses_to_replace_a_disk_until_longhorn_has_seen_the_replacement_node(
+def test_hook_refuses_to_replace_a_longhorn_disk_while_the_old_disk_may_have_survived(
     workload: Workload, prepared: str
 ) -> None:
     vanish(workload)

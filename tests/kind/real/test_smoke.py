@@ -36,7 +36,7 @@ def machines() -> set[str]:
     return set(kubectl("get", "machines", "-o", "name").split())
 
 
-def test_status_reports_a_partly_created_kind_node_after_cluster_up_is_interrupted() -> None:
+def test_cluster_status_command_reports_a_half_made_kind_cluster_after_its_creation_was_killed() -> None:
     with subprocess.Popen(["scripts/cluster", "up", "--provider", "kind"], start_new_session=True, **TOGETHER) as up:
         assert any("Starting control-plane" in line for line in up.stdout)
         os.killpg(up.pid, signal.SIGKILL)
@@ -67,7 +67,7 @@ def test_delete_lab_command_removes_all_machines_of_the_test_cluster() -> None:
     assert machines() == set()
 
 
-def test_stopped_node_is_reported_by_status_and_restarted_by_up() -> None:
+def test_stopped_kind_node_is_reported_by_the_status_command_and_restarted_by_the_up_command() -> None:
     docker.shows("docker", "stop", docker.NODE)
     assert "exited" in typed("scripts/cluster status", code=1)
     typed("scripts/cluster up --provider kind")

@@ -114,7 +114,7 @@ def test_401_on_write_reloads_credentials_for_next_call(
 # retries
 
 
-def test_read_that_keeps_getting_http_500_raises_unreachable_after_three_attempts(
+def test_read_gives_up_after_three_attempts_if_the_server_keeps_returning_http_500(
     calls: Calls, server: Faulty, fake_time: FakeTime
 ) -> None:
     server.script = [failure(500, "later")]
@@ -165,7 +165,9 @@ def test_error_for_unanswered_write_names_the_server(calls: Calls, server: Fault
 # deadlines and waits
 
 
-def test_related_calls_share_one_deadline(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
+def test_calls_that_share_a_time_budget_fail_once_it_is_used_up(
+    calls: Calls, server: Faulty, fake_time: FakeTime
+) -> None:
     server.script, budget = [DONE], calls.budget()
     fake_time.at += 29
     assert calls.read("/version", "get it", budget=budget).status == 200

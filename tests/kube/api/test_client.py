@@ -50,7 +50,7 @@ def test_connections_enable_tcp_keepalive(server: Faulty, by_proxy: bool) -> Non
     made.clear()
 
 
-def test_call_fails_when_credential_lookup_uses_up_deadline(server: Faulty, fake_time: FakeTime) -> None:
+def test_api_call_times_out_if_getting_the_credentials_takes_too_long(server: Faulty, fake_time: FakeTime) -> None:
     """A credential plugin may wait for an interactive login."""
 
     def slow() -> str:

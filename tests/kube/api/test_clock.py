@@ -44,7 +44,7 @@ def test_wall_clock_jump_does_not_affect_current_time(jump: float) -> None:
 
 
 @pytest.mark.parametrize("ours", [timedelta(hours=-3), timedelta(seconds=-3), timedelta(seconds=5), timedelta(hours=3)])
-def test_first_date_header_sets_clock_forwards_or_backwards(ours: timedelta) -> None:
+def test_client_clock_adopts_the_time_of_the_first_date_header_whether_it_was_ahead_or_behind(ours: timedelta) -> None:
     """A clock that started ahead must not stall until the server catches up, or every age would be 0."""
     clocks = Clocks(NOON + ours)
     clocks.server.observe(date(), clocks.steady)
@@ -52,7 +52,7 @@ def test_first_date_header_sets_clock_forwards_or_backwards(ours: timedelta) -> 
     assert clocks.pass_by(60) - NOON >= timedelta(seconds=60)
 
 
-def test_later_date_headers_update_the_clock_skew_estimate_but_do_not_make_the_clients_time_jump() -> None:
+def test_date_header_updates_the_clock_skew_estimate_without_making_the_clients_clock_jump() -> None:
     clocks = Clocks(NOON)
     for offset in (0, 25, -3, 3600, 0, -86_400):
         before = clocks.server.now()

@@ -70,7 +70,7 @@ def test_unexpected_document_error_describes_what_was_received(body: Any, said: 
     assert str(caught.value) == f"get a: {said}"
 
 
-def test_delete_succeeds_only_if_the_response_is_a_success_status_or_the_object_with_the_expected_uid() -> None:
+def test_delete_fails_if_the_response_has_a_failure_status_or_an_object_with_another_uid() -> None:
     for body in (STATUS | {"status": "Success"}, MACHINE):
         answers.deleted(answer(200, body), "delete a", V2, "Machine", "1")
     with pytest.raises(Unreachable, match=r"^delete a: the answer is a Machine of UID 1, expected 2$"):
@@ -99,7 +99,7 @@ def test_rejected_write_is_distinguished_from_unknown_outcome() -> None:
 
 
 @pytest.mark.parametrize("details", [None, [], {}, {"name": ""}, {"name": 5}])
-def test_name_of_the_missing_object_is_none_if_the_404_response_has_no_name(details: Any) -> None:
+def test_parsing_a_404_response_that_names_no_missing_object_returns_none(details: Any) -> None:
     assert answers.missing_name(missing(details)) is None
     assert answers.missing_name(missing({"name": "a"})) == "a"
     assert [answers.missing_name(answer(404, body)) for body in (b"404 page not found", [])] == [None, None]

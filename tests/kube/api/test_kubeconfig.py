@@ -24,7 +24,7 @@ def said(path: Path | str, context: str | None = None) -> str:
     return str(caught.value).removeprefix(f"{path}: ")
 
 
-def test_with_several_kubeconfig_files_the_first_current_context_wins_and_the_others_are_reported(
+def test_first_kubeconfig_file_sets_the_context_and_contexts_of_later_files_are_listed_as_overruled(
     tmp_path: Path,
 ) -> None:
     """Other tools may use the current-context of a later kubeconfig file.
@@ -79,7 +79,7 @@ def test_unknown_or_unset_context_error_suggests_existing_contexts(
     assert said(tmp_path / "config", asked) == problem
 
 
-def test_context_with_missing_cluster_reports_loader_error(tmp_path: Path) -> None:
+def test_kubeconfig_error_names_the_cluster_if_a_context_refers_to_one_that_is_not_defined(tmp_path: Path) -> None:
     (tmp_path / "config").write_text("contexts: [{name: a, context: {cluster: gone, user: a}}]\nclusters: []")
     assert "Expected object with name gone" in said(tmp_path / "config", "a")
 

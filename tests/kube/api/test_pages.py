@@ -18,7 +18,7 @@ def read(fetch: Callable[[str], Object], namespace: str = "default") -> tuple[li
     return read_pages(fetch, accepted.append, lambda item: str(item["metadata"]["name"]), "list", namespace), accepted
 
 
-def test_pages_are_read_in_order_and_resource_version_is_reported_once() -> None:
+def test_paginated_list_returns_its_objects_in_order_and_records_one_resource_version() -> None:
     pages = {"": page("a", "b", token="t"), "t": page("c")}
     assert read(pages.__getitem__) == (["a", "b", "c"], [10])
 
@@ -87,7 +87,7 @@ def versions(fake_time: FakeTime) -> Versions:
     return Versions(fake_time.monotonic)
 
 
-def test_newest_seen_resource_version_is_none_at_first_and_zero_after_a_list_with_version_zero(
+def test_resource_version_zero_is_remembered_and_not_confused_with_having_seen_no_version(
     versions: Versions,
 ) -> None:
     assert (versions.went_back, versions.newest("machines")) == ("", None)
@@ -126,7 +126,7 @@ def test_list_that_stays_stale_for_five_minutes_raises_an_error_that_suspects_an
         older()
 
 
-def test_resource_version_counts_as_going_backwards_only_if_it_decreases_for_the_same_object(
+def test_decreasing_resource_version_is_detected_separately_for_each_object(
     versions: Versions,
 ) -> None:
     versions.saw("u-1", "20", "get a")
@@ -139,7 +139,7 @@ def test_resource_version_counts_as_going_backwards_only_if_it_decreases_for_the
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
-def test_check_for_decreasing_resource_versions_ignores_objects_with_a_malformed_uid_or_version(
+def test_object_with_a_malformed_uid_or_version_is_not_reported_for_a_decreasing_resource_version(
     versions: Versions, uid: object, version: str | None
 ) -> None:
     for number in (2, 1):

@@ -48,7 +48,7 @@ def test_missing_permission_is_named_by_verb_resource_and_namespace() -> None:
     assert named == ["delete machines.cluster.x-k8s.io w-1 in fleet"]
 
 
-def test_lease_create_is_checked_without_name_and_get_and_update_by_name() -> None:
+def test_rbac_check_includes_the_lease_name_for_get_and_update_but_not_for_create() -> None:
     parameters = Parameters(cluster_name="homelab", cluster_namespace="fleet")
     leases, lease = "leases.coordination.k8s.io", "capi-rollout-homelab"
     everything = [f"create {leases} in fleet", f"get {leases} {lease} in fleet", f"update {leases} {lease} in fleet"]

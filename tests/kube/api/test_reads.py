@@ -28,7 +28,9 @@ def test_read_is_retried_with_backoff_on_429_and_5xx(
     assert 0.1 <= fake_time.slept[0] <= 0.2 <= fake_time.slept[1] <= 0.4
 
 
-def test_read_fails_with_sanitized_server_message_after_last_attempt(client: Client, server: Faulty) -> None:
+def test_error_after_the_last_retry_quotes_the_server_message_without_control_characters(
+    client: Client, server: Faulty
+) -> None:
     server.script = [failure(503, "the storage is \x1b[31mdown")]
     with pytest.raises(Unreachable, match=r"HTTP 503: the storage is  \[31mdown"):
         names(client)

@@ -55,7 +55,9 @@ def test_access_review_carries_requested_resource_attributes(client: Client, ser
     assert json.loads(server.seen[0].body)["spec"]["resourceAttributes"] == wanted | ({"name": name} if name else {})
 
 
-def test_discovery_with_empty_version_name_raises_unreachable(client: Client, server: Faulty) -> None:
+def test_client_raises_unreachable_if_api_discovery_lists_an_empty_string_as_a_version(
+    client: Client, server: Faulty
+) -> None:
     server.versions["cluster.x-k8s.io"] = ["v1beta2", ""]
     with pytest.raises(Unreachable, match=r"^discover cluster\.x-k8s\.io: versions is \[.*, expected a list$"):
         client.served_version(MACHINE)

@@ -71,7 +71,7 @@ def test_missing_token_or_ca_file_is_named_in_error(
     assert str(error.value).startswith(sentence)
 
 
-def test_token_with_invalid_characters_is_rejected_without_quoting_it(tmp_path: Path) -> None:
+def test_token_with_invalid_characters_raises_an_error_that_does_not_reveal_the_token(tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa", "two\nlines")
     with pytest.raises(NotConfigured, match=f"^{account}/token: the token contains invalid characters"):
         connect(None, None, POD, account)

@@ -53,7 +53,7 @@ def test_json_parser_accepts_nesting_up_to_its_limit_of_64_levels() -> None:
     assert parse(nested(DEPTH))
 
 
-def test_time_budget_counts_down_to_zero() -> None:
+def test_time_left_for_an_api_call_counts_down_and_stops_at_zero() -> None:
     now = [100.0]
     budget = Budget(30, lambda: now[0])
     left = []

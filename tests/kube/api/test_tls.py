@@ -99,7 +99,7 @@ def test_valid_server_certificate_from_cluster_ca_is_accepted(authority: Authori
 
 
 @pytest.mark.parametrize("case", WRONG)
-def test_no_read_is_sent_to_server_with_invalid_certificate(
+def test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate(
     authority: Authority, tmp_path: Path, fake_time: FakeTime, case: str
 ) -> None:
     made, sentence = WRONG[case]

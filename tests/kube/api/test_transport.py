@@ -39,7 +39,9 @@ def test_request_is_sent_unchanged_and_full_response_is_returned(transport: Tran
     assert len(server.connections) == 1
 
 
-def test_body_at_size_limit_is_accepted_and_longer_one_rejected(transport: Transport, server: Faulty) -> None:
+def test_request_fails_if_the_response_body_is_one_byte_over_the_size_limit(
+    transport: Transport, server: Faulty
+) -> None:
     body = bytes(range(250)) * (LIMIT // 250)
     server.script = [reply(200, body), reply(200, body + b"x")]
     assert send(transport).body == body
@@ -55,7 +57,7 @@ def test_endless_body_is_aborted_at_size_limit(transport: Transport, server: Fau
     assert server.hung_up.wait(20)
 
 
-def test_compressed_response_is_rejected(transport: Transport, server: Faulty) -> None:
+def test_request_fails_if_the_server_sends_a_compressed_response(transport: Transport, server: Faulty) -> None:
     """A small compressed body could expand to fill all memory."""
     server.script = [reply(200, b"plain", Content_Encoding="identity"), reply(200, b"?", Content_Encoding="gzip")]
     assert send(transport).body == b"plain"

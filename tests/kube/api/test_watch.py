@@ -146,7 +146,7 @@ def test_401_on_watch_reloads_credentials(client: Client, server: Faulty, fake_t
     assert renewed == [1]
 
 
-def test_client_leaves_watch_timeout_to_api_server(
+def test_client_waits_for_the_api_server_to_end_a_watch_instead_of_disconnecting_at_the_timeout(
     client: Client, server: Faulty, fake_time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Check that the client lets the API server end a watch.

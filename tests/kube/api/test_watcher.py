@@ -86,7 +86,7 @@ TOO_OLD = event("ERROR", code=410)
     ("gone", "before"),
     [(Watch(status=410), 10), (Watch((TOO_OLD,)), 10), (Watch((event("BOOKMARK", "25"), TOO_OLD)), 25)],
 )
-def test_expired_resource_version_is_not_requested_again(gone: Watch, before: int) -> None:
+def test_watcher_does_not_resume_from_an_expired_resource_version(gone: Watch, before: int) -> None:
     """Check that after a 410 error, only a resourceVersion newer than the last bookmark is used to resume the watch."""
     newer = Watch((event("BOOKMARK", str(before + 1)),))
     life = Life(gone, newer, OK, listed=10)
@@ -163,7 +163,7 @@ def test_long_lines_of_a_watch_stream_are_truncated_however_the_stream_is_split_
         assert (bookmark(first), bookmark(second)) == (0, 7)
 
 
-def test_final_line_without_newline_is_yielded() -> None:
+def test_last_line_of_a_watch_stream_is_yielded_even_without_a_trailing_newline() -> None:
     assert list(lines([b"a\nb", b"c"])) == [b"a", b"bc"]
 
 

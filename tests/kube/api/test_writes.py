@@ -60,7 +60,7 @@ def query(server: Faulty) -> dict[str, list[str]]:
 
 
 @every_write
-def test_a_write_is_one_request(client: Client, server: Faulty, write: Write) -> None:
+def test_successful_write_sends_exactly_one_http_request(client: Client, server: Faulty, write: Write) -> None:
     server.script = [reply(200, write.done)]
     write.send(client)
     assert [request.method for request in server.seen] == [write.method]
@@ -71,7 +71,9 @@ REFUSED = {400: Invalid, 401: Forbidden, 403: Forbidden, 404: NotServed, 409: Co
 
 @every_write
 @pytest.mark.parametrize("status", REFUSED)
-def test_a_refused_write_is_sent_once(client: Client, server: Faulty, write: Write, status: int) -> None:
+def test_write_that_the_api_server_rejects_is_not_retried(
+    client: Client, server: Faulty, write: Write, status: int
+) -> None:
     server.script = [failure(status, "no")]
     with pytest.raises(REFUSED[status], match=f"^{write} .*: HTTP {status}: no") as error:
         write.send(client)
@@ -142,7 +144,9 @@ def test_write_to_stalled_server_fails_at_deadline(hasty: Client, server: Faulty
 
 
 @every_write
-def test_write_to_closed_server_reports_unknown_outcome(client: Client, server: Faulty, write: Write) -> None:
+def test_write_reports_an_unknown_outcome_if_the_server_has_shut_down(
+    client: Client, server: Faulty, write: Write
+) -> None:
     server.script = [reply(200, write.done)]
     write.send(client)
     server.close()
@@ -288,7 +292,9 @@ def test_delete_sends_uid_and_resource_version_preconditions(client: Client, ser
 
 
 @pytest.mark.parametrize(("uid", "version"), [("", "7"), ("u-1", ""), ("u-1", "0")])
-def test_delete_requires_uid_and_resource_version(client: Client, server: Faulty, uid: str, version: str) -> None:
+def test_client_refuses_to_send_a_delete_without_a_uid_and_a_resource_version(
+    client: Client, server: Faulty, uid: str, version: str
+) -> None:
     with pytest.raises(ValueError, match="could hit another object or state"):
         client.delete(MACHINE, "default", "a", uid, version)
     assert server.seen == []

@@ -77,7 +77,7 @@ def test_invalid_events_output_parameter_is_read_as_an_empty_list(text: str) -> 
 
 
 @pytest.mark.parametrize("limit", [FINAL, RETRIED])
-def test_when_one_event_type_overflows_the_output_only_events_of_that_type_are_dropped_and_counted(limit: int) -> None:
+def test_flood_of_events_of_one_type_does_not_push_other_event_types_out_of_the_size_limited_output(limit: int) -> None:
     flood = [Waiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
     found = read(written([*flood[:250], *EVENTS[3:5], *flood[250:], EVENTS[-1]], limit))
     kept = [event.at for event in found if isinstance(event, Waiting)]
@@ -129,7 +129,7 @@ def test_exit_code_that_argo_reports_for_a_step_overrides_the_one_that_the_step_
     assert of_message("main: Error (exit code 75): interrupted", pod) == Result(Exit.INTERRUPTED, "interrupted")
 
 
-def test_suggested_commands_are_parsed_from_argo_node_message_when_step_has_no_outputs() -> None:
+def test_suggested_commands_are_recovered_from_the_failure_message_of_a_step_that_has_no_outputs() -> None:
     result = replace(FAILED, commands=("kubectl a", "kubectl b"))
     found = of_message(f"main: Error (exit code 3): {result.text}", node("workers", "Failed"))
     assert found is not None

@@ -106,7 +106,7 @@ def test_step_failure_with_unexpected_exit_code_is_reported_as_bug(code: int) ->
     assert ending.exit is Exit.BUG
 
 
-def test_no_result_while_a_step_is_running() -> None:
+def test_run_has_no_result_while_one_of_its_steps_is_still_running() -> None:
     assert end(GO, step("control-plane", "Running", ("Running", ""))) is None
 
 
@@ -128,7 +128,7 @@ def test_run_result_is_none_if_preflight_succeeded_but_its_decision_output_is_in
     assert end(nothing, skipped("control-plane"), skipped("workers")) is None
 
 
-def test_run_result_is_derived_when_workflow_entrypoint_is_a_single_step() -> None:
+def test_run_that_consists_of_a_single_step_gets_the_result_of_that_step() -> None:
     alone = [
         node("run", "Retry", "Succeeded") | {"templateName": "workers"},
         node("run(0)", "Pod", "Succeeded", summary="ok") | {"templateName": "workers"},
@@ -156,7 +156,7 @@ def test_workflow_whose_node_status_is_offloaded_to_argo_database_raises_malform
         attempts(away, ["workers"])
 
 
-def test_exit_handler_reports_an_internal_error_if_the_workflow_has_the_runs_name_but_another_uid() -> None:
+def test_exit_handler_reports_an_internal_error_if_the_workflow_that_it_reads_has_an_unexpected_uid() -> None:
     ending = judge(workflow(GO, uid="uid-2"), ME)
     assert ending is not None
     assert ending.exit is Exit.BUG

@@ -51,7 +51,7 @@ def test_run_is_no_longer_reported_as_queued_once_it_has_the_semaphore_and_runs_
         (node("preflight", "Succeeded", decision="converged"), Exit.DONE),
     ],
 )
-def test_preflight_that_is_repeated_after_waiting_in_the_queue_determines_the_runs_exit_code(
+def test_exit_code_of_a_queued_run_comes_from_the_second_preflight_that_runs_after_the_queue(
     second: dict[str, Any], expected: Exit
 ) -> None:
     assert result(queued(second, phase="Succeeded")).exit is expected

@@ -51,7 +51,7 @@ def test_step_may_change_the_cluster_only_while_it_and_its_workflow_are_running(
     assert why_not_running(seen, ME, "workers") == why
 
 
-def test_attempt_count_includes_pods_but_not_retry_nodes() -> None:
+def test_attempts_of_a_step_are_counted_from_its_pods_and_not_from_argos_retry_nodes() -> None:
     assert [attempts(workflow(GO, RUNNING), names) for names in (["workers"], ["preflight", "workers"], [])] == [
         2,
         3,
@@ -72,7 +72,7 @@ def test_step_without_pod_attempts_takes_its_message_from_its_argo_retry_node() 
     assert found.message == "retryStrategy.expression evaluated to false"
 
 
-def test_steps_are_read_from_a_workflow_even_if_argo_has_compressed_its_nodes() -> None:
+def test_workflow_with_compressed_argo_nodes_yields_the_same_steps_as_an_uncompressed_one() -> None:
     assert read_steps({"metadata": {"uid": "uid-1"}}) == []
     plain, packed = workflow(GO, RUNNING), workflow()
     nodes = json.dumps(plain["status"]["nodes"]).encode()

@@ -105,13 +105,13 @@ def test_machine_is_outdated_if_its_template_has_the_same_name_but_another_kind_
         assert why.count("metal-1") == 2
 
 
-def test_machine_counts_as_up_to_date_if_the_cloned_from_groupkind_annotation_is_missing() -> None:
+def test_machine_counts_as_up_to_date_if_its_infrastructure_machine_does_not_name_its_template_kind() -> None:
     machine_of = infrastructure_machine("cp-1-metal", template="metal-0")
     del machine_of["metadata"]["annotations"]["cluster.x-k8s.io/cloned-from-groupkind"]
     assert only(rows(cp_machine(), infra=machine_of)).outdated == ()
 
 
-def test_empty_patch_list_in_the_control_plane_but_not_in_its_machines_makes_the_rollout_state_unknown() -> None:
+def test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up_to_date() -> None:
     """Check that an empty patch list is flagged: the Talos provider would replace machines forever, although this
     project's comparison finds none outdated.
     """
@@ -127,12 +127,12 @@ def test_empty_patch_list_in_the_control_plane_but_not_in_its_machines_makes_the
     assert "controlPlaneConfig.strategicPatches" in unknown
 
 
-def test_unreadable_infrastructure_machines_leave_it_unknown_whether_the_control_plane_is_up_to_date() -> None:
+def test_control_plane_state_is_unknown_if_its_infrastructure_machines_cannot_be_read() -> None:
     found = assemble(replace(rows(cp_machine(), machine()), unknown=("devmachines cannot be read",)), NOW)
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 
 
-def test_missing_talos_config_or_infrastructure_machine_counts_as_up_to_date() -> None:
+def test_machine_counts_as_up_to_date_if_its_talos_config_and_infrastructure_machine_are_missing() -> None:
     found = replace(rows(cp_machine()), talos_configs={}, infrastructure={})
     assert only(found).outdated == ()
 
@@ -166,7 +166,7 @@ def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
     assert (ahead.taken_at, ahead.server_ahead) == (NOW, timedelta(minutes=30))
 
 
-def test_only_one_of_two_machine_sets_with_same_template_is_current() -> None:
+def test_if_two_machine_sets_have_the_same_template_only_one_counts_as_up_to_date() -> None:
     mine, theirs = machine(name="w-1"), machine(name="w-2")
     theirs["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-2")
     found = assemble(rows(mine, theirs, sets=(machine_set(replicas=2), machine_set(name="set-2", replicas=1))), NOW)
@@ -210,7 +210,7 @@ def test_legacy_conditions_are_used_when_no_machine_has_v1beta2_conditions() -> 
     assert any("before 1.9" in note for note in found.notes)
 
 
-def test_legacy_conditions_are_ignored_once_any_machine_has_v1beta2_conditions() -> None:
+def test_v1beta1_conditions_are_ignored_once_any_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2"), version="v1beta1")
     only_old, new = found.machines
     assert (only_old.ready, only_old.available, only_old.unread) == ("Unknown", "Unknown", True)
@@ -219,13 +219,15 @@ def test_legacy_conditions_are_ignored_once_any_machine_has_v1beta2_conditions()
     assert found.notes == ()
 
 
-def test_v1beta2_machine_with_only_legacy_conditions_is_flagged_as_having_unreadable_readiness() -> None:
+def test_readiness_of_a_v1beta2_machine_is_unknown_if_it_has_only_legacy_conditions() -> None:
     (found,) = fleet(before_the_upgrade(machine("v1beta2")), version="v1beta2").machines
     assert (found.ready, found.unread) == ("Unknown", True)
 
 
 @BOTH
-def test_machine_without_node_or_conditions_has_unknown_readiness_but_is_not_flagged_unreadable(version: str) -> None:
+def test_machine_without_a_node_or_conditions_is_not_mistaken_for_one_with_only_old_format_conditions(
+    version: str,
+) -> None:
     no_node = before_the_upgrade(machine(version, "w-1"))
     del no_node["status"]["nodeRef"]
     bare = machine(version, "w-2", seen={})

@@ -60,7 +60,7 @@ def test_missing_bootstrap_data_is_not_blamed_on_the_infrastructure(version: str
         (("False", "NotReady", "MetalMachine status.initialization.provisioned is false"), ""),
     ],
 )
-def test_infrastructure_provider_cause_is_reported_unless_generic(
+def test_not_ready_reason_quotes_the_infrastructure_providers_message_unless_it_is_a_placeholder(
     version: str, reported: tuple[str, str, str], cause: str
 ) -> None:
     wire = unprovisioned(version, BootstrapConfigReady=("True", "Ready", ""), InfrastructureReady=reported)
@@ -162,7 +162,7 @@ def test_failed_machine_set_preflight_check_is_reported_as_blocker(version: str)
     assert workers(version, wire, deployment(version), count=3) == "", "an outdated message keeps no pool unfinished"
 
 
-def test_failed_preflight_check_in_a_machine_sets_v1beta1_conditions_is_reported_for_its_pool() -> None:
+def test_failed_preflight_check_of_a_v1beta1_machine_set_is_reported_as_the_reason_its_pool_is_stuck() -> None:
     wire = machine_set("v1beta1")
     wire["status"] = {"replicas": 2, "conditions": listed(MachinesCreated=("False", "PreflightCheckFailed", UNSTABLE))}
     assert UNSTABLE in workers("v1beta1", wire, deployment("v1beta1"))

@@ -108,7 +108,7 @@ def test_missing_cluster_gets_no_event_and_raises_no_error() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("uid", "events"), [("uid-1", 1), ("", 0)], ids=["in a pod", "on a laptop"])
-def test_stalled_run_creates_one_kubernetes_event_with_the_reason_but_none_when_run_outside_a_workflow(
+def test_stalled_run_creates_one_kubernetes_event_but_only_if_it_runs_inside_an_argo_workflow(
     uid: str, events: int
 ) -> None:
     world, log = Simulation(cluster="homelab", workers={"homelab-workers": 3}), io.StringIO()

@@ -76,7 +76,7 @@ def test_selector_matches_machines_by_labels_and_expressions(case: str) -> None:
     assert [name for name, labels in machines.items() if selects(row, labels)] == expected.split()
 
 
-def test_health_checks_of_cluster_are_sorted_and_list_selected_machines() -> None:
+def test_machine_health_checks_of_a_cluster_are_listed_by_name_each_with_the_machines_that_it_selects() -> None:
     only_a = {"selector": {"matchLabels": {"zone": "a"}}}
     rows = [
         health_check_row(item, "v1beta2")

@@ -44,7 +44,7 @@ def why(infrastructure: Infrastructure, named: Iterable[Reference] = (metal("a")
     return reason
 
 
-def test_machines_of_several_kinds_are_found_with_their_templates() -> None:
+def test_source_templates_are_found_for_infrastructure_machines_of_different_kinds() -> None:
     """Check template lookup across kinds.
 
     A reference without a name only causes its kind to be listed, and one to a missing object is skipped.
@@ -71,7 +71,7 @@ def test_unreadable_infrastructure_machine_kind_does_not_prevent_reading_the_oth
     assert says(reason, f"Secret.{INFRASTRUCTURE} of b", "not read")
 
 
-def test_rbac_for_infrastructure_machines_is_checked_only_once_and_the_missing_verbs_are_reported() -> None:
+def test_rbac_permissions_for_infrastructure_machines_are_checked_once_and_not_at_every_poll() -> None:
     cluster = Plain()
     mine = eye(cluster)
     mine.origins([metal()])
@@ -88,7 +88,7 @@ def test_rbac_for_infrastructure_machines_is_checked_only_once_and_the_missing_v
     assert mine.origins([metal()]) == ({}, ())
 
 
-def test_rbac_permissions_are_checked_again_after_listing_infrastructure_machines_was_forbidden() -> None:
+def test_forbidden_list_of_infrastructure_machines_makes_the_next_poll_recheck_its_rbac_permissions() -> None:
     cluster = Plain()
     mine = eye(cluster)
     cluster.fails = {LIST: Forbidden("no")}

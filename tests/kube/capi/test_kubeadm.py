@@ -71,7 +71,9 @@ def test_machines_created_before_the_rollout_after_time_become_outdated_once_tha
     assert outdated(lab) == names
 
 
-def test_conditions_from_an_earlier_generation_neither_finish_the_rollout_nor_allow_a_permit(lab: Kubeadm) -> None:
+def test_no_permit_is_granted_while_the_kubeadm_control_plane_conditions_describe_an_older_generation(
+    lab: Kubeadm,
+) -> None:
     lab.kcp["metadata"]["generation"] = 2
     assert decision(lab.poll()) == "roll"
     lab.outdate()
@@ -81,7 +83,7 @@ def test_conditions_from_an_earlier_generation_neither_finish_the_rollout_nor_al
 
 
 @pytest.mark.parametrize(("name", "change"), [("cp-2", {"UpToDate": None}), ("homelab-cp", {"RollingOut": "True"})])
-def test_preflight_finds_a_rollout_if_the_up_to_date_condition_is_missing_or_rolling_out_is_true(
+def test_rollout_starts_if_a_machine_has_no_up_to_date_condition_or_the_control_plane_is_rolling_out(
     lab: Kubeadm, name: str, change: dict[str, str]
 ) -> None:
     lab.report(name, **change)
@@ -124,7 +126,7 @@ def test_failure_domains_decide_which_control_plane_machine_gets_the_removal_per
     assert permitted(lab.poll()) == [expected]
 
 
-def test_machines_with_the_delete_annotation_get_the_permit_first_starting_with_outdated_ones(
+def test_outdated_machine_with_the_delete_machine_annotation_gets_the_permit_first(
     lab: Kubeadm,
 ) -> None:
     lab.outdate("cp-1", "cp-3")
@@ -160,7 +162,7 @@ def test_new_machine_that_never_joined_may_be_removed_only_if_it_has_the_delete_
     [("Unknown", "InspectionFailed", None), ("True", "Healthy", None), ("Unknown", "Other", Exit.REFUSED)],
     ids=["failed", "recovered before Ready", "another cause"],
 )
-def test_failed_etcd_inspection_grants_no_permit_and_is_not_a_budget_violation(
+def test_run_withholds_permits_but_does_not_fail_while_kubeadm_cannot_inspect_etcd(
     lab: Kubeadm, etcd, reason, code
 ) -> None:
     lab.outdate()

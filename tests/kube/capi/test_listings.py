@@ -50,7 +50,7 @@ def test_list_is_cached_until_kind_is_invalidated() -> None:
     assert cluster.forgotten() == [LISTED]
 
 
-def test_list_selects_by_cluster_label_unless_labels_are_given() -> None:
+def test_objects_are_listed_by_the_cluster_name_label_unless_the_caller_passes_its_own_selector() -> None:
     """Check that lists select by the cluster label unless `labels=""`, which is needed because a MachineHealthCheck may
     lack that label.
     """
@@ -59,7 +59,7 @@ def test_list_selects_by_cluster_label_unless_labels_are_given() -> None:
     assert listings(cluster).all(MACHINE, name, labels="") == ["w-1", "w-2"]
 
 
-def test_only_uncached_list_counts_against_rate_limit() -> None:
+def test_list_served_from_the_cache_does_not_count_against_the_api_rate_limit() -> None:
     pace = Pace(1, 60, lambda: 0.0)
     mine = listings(Plain(), pace)
     mine.all(MACHINE, name)
@@ -93,7 +93,7 @@ def test_list_fetched_in_same_poll_is_not_refetched() -> None:
     assert cluster.asked == [LISTED]
 
 
-def test_objects_missing_from_list_are_fetched_by_name_and_may_not_exist() -> None:
+def test_needed_objects_that_a_list_lacks_are_fetched_by_name_and_skipped_if_they_do_not_exist() -> None:
     cluster = Plain(machine(name="a"), without_label(machine(name="c")), without_label(machine("v1beta1", "b")))
     needed = {one: one for one in ("d", "c", "b", "a")}
     assert listings(cluster).named(MACHINE, keyed, needed) == {"a": "v1beta2", "b": "v1beta1", "c": "v1beta2"}

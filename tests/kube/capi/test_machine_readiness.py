@@ -53,7 +53,7 @@ def test_status_is_stale_when_cluster_api_cannot_inspect_node(version: str, reas
 
 
 @BOTH
-def test_status_of_machine_without_node_is_not_considered_stale(version: str) -> None:
+def test_inspection_failed_reason_does_not_mean_a_stale_status_if_the_machine_has_no_node(version: str) -> None:
     """Check that InspectionFailed does not make the status of a Machine without a Node stale.
 
     Cluster API reports that reason from the start, and forever if the machine hangs.

@@ -125,7 +125,7 @@ def test_status_of_a_machine_without_a_ready_condition_does_not_count_as_stale()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
-def test_connection_down_reason_marks_a_machine_as_unreachable_only_while_ready_is_unknown(
+def test_machine_with_reason_connection_down_is_unreachable_if_ready_is_unknown_but_not_if_it_is_false(
     ready: str, healthy: str
 ) -> None:
     def seen(status: str) -> tuple[bool, bool]:
@@ -182,7 +182,7 @@ def test_v1beta2_infrastructure_ready_condition_takes_precedence_over_the_deprec
 
 
 @BOTH
-def test_ready_node_with_failing_readiness_gate_blocks_remediation(version: str) -> None:
+def test_machine_is_not_remediated_if_its_node_is_ready_but_a_readiness_gate_fails(version: str) -> None:
     """Check that a failing readiness gate on a Ready Node blocks remediation.
 
     Storage may take hours to rebuild: a reboot would restart that, and a delete could destroy the last good copy.
@@ -242,7 +242,7 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 
 
 @BOTH
-def test_machine_health_check_blocks_remediating_a_talos_control_plane_only_if_it_remediates_externally(
+def test_talos_control_plane_machine_is_left_to_a_machine_health_check_only_with_external_remediation(
     version: str,
 ) -> None:
     """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""

@@ -122,7 +122,7 @@ def test_pool_state_is_unknown_but_the_poll_succeeds_if_rbac_forbids_reading_its
     assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
 
 
-def test_kind_denied_by_rbac_is_retried_only_at_the_periodic_relist_of_all_kinds(
+def test_list_denied_by_rbac_is_not_retried_at_every_poll_but_only_at_the_periodic_full_refresh(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()
@@ -138,7 +138,9 @@ def test_kind_denied_by_rbac_is_retried_only_at_the_periodic_relist_of_all_kinds
     assert (plane(seen).unknown, outdated(seen)) == ((), {})
 
 
-def test_permission_revoked_during_run_marks_pool_unknown(serve: Serve, clock: StandingClock) -> None:
+def test_pool_state_becomes_unknown_if_the_run_loses_rbac_access_to_its_infrastructure_machines(
+    serve: Serve, clock: StandingClock
+) -> None:
     server = serve()
     eye = observer(server, clock)
     assert not plane(eye.poll()).unknown
@@ -210,7 +212,7 @@ def test_poll_switches_to_new_api_version_of_infrastructure_kind_when_old_one_is
 # what is not in a list
 
 
-def test_config_or_infrastructure_machine_without_cluster_label_is_still_checked_for_changes(
+def test_outdated_machine_is_detected_even_if_its_config_or_infrastructure_lacks_the_cluster_label(
     serve: Serve, clock: StandingClock
 ) -> None:
     """Check that objects without the cluster label are found.
@@ -232,7 +234,7 @@ def test_config_or_infrastructure_machine_without_cluster_label_is_still_checked
     assert not any("-metal" in one or "-config" in one for one in server.asked()[asked:]), "asked for once"
 
 
-def test_machine_counts_as_up_to_date_if_its_bootstrap_config_or_infrastructure_machine_is_missing(
+def test_missing_bootstrap_config_or_infrastructure_machine_does_not_make_a_machine_outdated(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(**{METAL: [infrastructure_machine("other")], CONFIGS: []})
@@ -305,7 +307,7 @@ def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind
     assert looks(eye)
 
 
-def test_poll_is_not_marked_as_a_full_relist_if_it_reuses_lists_from_an_earlier_failed_poll(
+def test_snapshot_is_not_marked_fully_refreshed_if_it_reuses_lists_from_a_failed_poll(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()

@@ -66,7 +66,7 @@ def taken_at(lab: str, moment: str) -> datetime:
 
 
 @pytest.mark.parametrize("lab", RECORDINGS)
-def test_recording_has_component_versions_and_distinct_timestamps(lab: str) -> None:
+def test_fixtures_recorded_from_real_clusters_name_the_component_versions_and_span_several_moments(lab: str) -> None:
     about = RECORDINGS[lab]["recorded"]
     assert about["versions"].keys() == {"kubernetes", "cluster-api", "cabpt", "cacppt"}
     assert len({taken_at(lab, moment) for moment in RECORDINGS[lab]["moments"]}) > 1
@@ -133,7 +133,7 @@ ROLLS = [
 EACH_OF_A_ROLL = pytest.mark.parametrize(("lab", "moment", "scope", "shown"), ROLLS)
 
 
-def test_recordings_contain_every_expected_rollout_stage() -> None:
+def test_objects_recorded_from_real_controllers_cover_every_expected_rollout_stage() -> None:
     assert {lab: tuple(recording["moments"]) for lab, recording in RECORDINGS.items()} == KEPT
     assert {shown for _, _, _, shown in ROLLS} == SHOWN.keys()
 
@@ -164,13 +164,13 @@ def test_machines_with_old_version_are_outdated(lab: str, moment: str, scope: Sc
     assert (not old and not pool.unfinished) is (shown == "rolled")
 
 
-def test_just_created_machine_is_parsed_with_unknown_readiness_but_not_marked_as_stale() -> None:
+def test_unknown_readiness_of_a_newly_created_machine_does_not_count_as_a_stale_status() -> None:
     parsed = [machine for machine in make_poll("talos", "created").machines if machine.ready == "Unknown"]
     assert parsed
     assert not any(machine.stale or machine.node or machine.foreign for machine in parsed)
 
 
-def test_talos_cluster_after_rollout_has_two_finished_pools_and_no_orphans() -> None:
+def test_recorded_talos_cluster_is_parsed_as_healthy_and_up_to_date_after_its_rollout() -> None:
     snapshot = make_poll("talos", "control-plane-rolled")
     assert [pool.kind for pool in snapshot.pools] == ["TalosControlPlane", "MachineDeployment"]
     assert not any(machine.foreign or machine.outdated or machine.stale for machine in snapshot.machines)

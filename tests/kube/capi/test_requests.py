@@ -61,7 +61,7 @@ class Eye:
         (Scope.WORKERS, [EVERY_POLL[0], EVERY_POLL[2], *WORKERS, *CHECKS]),
     ],
 )
-def test_poll_lists_all_machines_but_only_the_kinds_needed_for_the_pools_being_rolled_out(
+def test_poll_requests_only_the_kubernetes_kinds_that_the_scope_of_the_run_needs(
     scope: Scope, asked: list[str]
 ) -> None:
     assert Eye(scope).asks() == asked
@@ -100,7 +100,7 @@ def test_control_plane_state_is_unknown_when_rbac_denies_reading_infrastructure_
     assert [bool(pool.unknown) for pool in eye.poll().pools] == [True, False]
 
 
-def test_unlabelled_config_and_infrastructure_are_fetched_by_name_unless_machine_is_deleting() -> None:
+def test_machines_talos_config_and_metal_machine_are_fetched_by_name_if_they_lack_the_cluster_label() -> None:
     """Check that objects without the cluster label are fetched by name, because list requests select by that label."""
     eye = Eye()
     for item in eye.cluster.objects[-2:]:
@@ -130,7 +130,7 @@ def test_missing_control_plane_is_skipped_and_missing_cluster_raises_not_found()
         eye.poll()
 
 
-def test_poll_lists_the_infrastructure_machine_kind_of_a_template_even_if_no_machine_uses_it_yet() -> None:
+def test_poll_lists_infrastructure_machines_even_if_only_a_template_refers_to_their_kind() -> None:
     """Check that the template's infrastructure kind is listed at once.
 
     Otherwise a missing permission would surface hours later, with the first machine of that kind.
@@ -140,7 +140,7 @@ def test_poll_lists_the_infrastructure_machine_kind_of_a_template_even_if_no_mac
     assert "list metalmachines" in eye.asks()
 
 
-def test_owner_missing_from_cached_list_triggers_immediate_relist() -> None:
+def test_poll_lists_machine_sets_again_if_a_machine_belongs_to_one_that_is_not_cached() -> None:
     eye = Eye()
     eye.poll()
     eye.cluster.objects += [machine_set(name="set-2"), machine(name="w-2")]
@@ -178,7 +178,7 @@ def test_watch_is_started_for_a_resource_kind_that_is_first_needed_in_the_middle
     assert eye.cluster.forgotten() == []
 
 
-def test_health_checks_are_found_without_the_label_of_the_cluster() -> None:
+def test_machine_health_check_is_found_even_if_it_lacks_the_cluster_name_label() -> None:
     eye = Eye()
     check = {"apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "MachineHealthCheck", "spec": {"clusterName": "homelab"}}
     eye.cluster.objects.append(check | {"metadata": {"name": "all", "uid": "1", "resourceVersion": "1"}})

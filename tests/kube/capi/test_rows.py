@@ -139,14 +139,14 @@ def test_parsed_talos_config_contains_no_secret_values() -> None:
 
 
 @BOTH
-def test_failed_remote_connection_probe_is_parsed_as_false(version: str) -> None:
+def test_failed_remote_connection_probe_condition_of_a_cluster_is_parsed_as_a_lost_connection(version: str) -> None:
     wire = cluster(version)
     status = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]
     status["conditions"] = conditions(RemoteConnectionProbe=("False", "ProbeFailed"))
     assert cluster_row(wire, version).remote_connection is Ready.FALSE
 
 
-def test_hold_annotation_with_empty_value_still_counts_as_set() -> None:
+def test_hold_annotation_on_a_cluster_counts_as_set_even_if_its_value_is_empty() -> None:
     wire = {"kind": "Cluster", "metadata": metadata("Cluster", "homelab", annotations={"capi-rollout/hold": ""})}
     assert cluster_row(wire, "v1beta2").hold == ""
 

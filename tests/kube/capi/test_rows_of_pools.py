@@ -114,7 +114,7 @@ def test_incomplete_infrastructure_template_reference_is_malformed(field: str) -
         control_plane_row(wire, "v1alpha3")
 
 
-def test_each_blocking_control_plane_condition_is_reported_with_message_or_reason() -> None:
+def test_each_failing_control_plane_health_condition_is_reported_with_its_message_or_reason() -> None:
     """Check that control-plane health conditions are reported under their current names and those of older providers,
     with messages truncated to 200 characters.
     """
@@ -169,9 +169,7 @@ def test_control_plane_counts_as_initialized_if_any_status_field_or_condition_re
 
 
 @pytest.mark.parametrize(("field", "told"), [("kind", "homelab-cp"), ("name", "TalosControlPlane"), ("", "None")])
-def test_cluster_control_plane_ref_is_parsed_even_if_it_lacks_a_kind_or_name_and_is_none_if_absent(
-    field: str, told: str
-) -> None:
+def test_parsing_a_cluster_tolerates_an_incomplete_or_missing_control_plane_ref(field: str, told: str) -> None:
     wire = cluster()
     wire["spec"]["controlPlaneRef"].pop(field, None)
     if not field:

@@ -65,7 +65,7 @@ def dying(version: str) -> dict[str, Any]:
 
 
 @BOTH
-def test_snapshot_has_every_machine_field(version: str) -> None:
+def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> None:
     assert assemble(rows(version, dying(version)), NOW).machines == (
         Machine(
             name="w-1",
@@ -214,7 +214,7 @@ def test_a_control_plane_machine_without_a_version_is_outdated() -> None:
     assert assemble(rows("v1beta2", wire), NOW).machines[0].outdated == ("version absent, wanted v1.35.0",)
 
 
-def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -> None:
+def test_snapshot_sorts_machines_and_pools_by_name() -> None:
     """Check that a snapshot sorts machines and pools by name, because the API server's list order is not meaningful."""
     deployments, sets, machines = [], [], []
     for name, kubernetes in (("b", "v1.34.0"), ("a", "v1.35.0")):
@@ -242,7 +242,7 @@ def test_machines_and_pools_are_sorted_by_name_and_use_their_own_machine_set() -
     ]
 
 
-def test_machines_without_any_conditions_are_not_reported_as_a_sign_of_an_old_cluster_api_version() -> None:
+def test_machines_without_conditions_do_not_trigger_the_note_that_cluster_api_is_old() -> None:
     """Check that the note about an old Cluster API version appears only if Machines have legacy conditions."""
     bare = machine("v1beta1", seen={})
     bare["status"]["conditions"] = []

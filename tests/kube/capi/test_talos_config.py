@@ -22,7 +22,7 @@ def factory(**fields: Any) -> dict[str, Any]:
         (factory(extensions=[], bootloader="a"), factory(bootloader="b"), set()),
     ],
 )
-def test_empty_versus_absent_field_is_reported_only_if_the_two_configs_have_no_other_difference(
+def test_field_empty_in_one_config_and_absent_in_the_other_is_reported_only_if_nothing_else_differs(
     have: dict[str, Any], want: dict[str, Any], apart: set[str]
 ) -> None:
     one, other = talos_fingerprints(have), talos_fingerprints(want)

@@ -77,7 +77,7 @@ def test_talos_configs_are_compared_like_the_talos_provider_compares_them(case: 
 
 
 @pytest.mark.parametrize("case", EMPTY_LISTS)
-def test_empty_list_and_missing_list_compare_as_equal_but_the_empty_field_is_listed_separately(case: str) -> None:
+def test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list(case: str) -> None:
     one, other = (talos_fingerprints(spec) for spec in EMPTY_LISTS[case])
     assert talos_differences(one, other) == []
     assert only_empty_in_one(one, other) == only_empty_in_one(other, one) == {case}
@@ -85,7 +85,7 @@ def test_empty_list_and_missing_list_compare_as_equal_but_the_empty_field_is_lis
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
-def test_empty_and_absent_image_factory_fields_have_equal_fingerprints_but_can_still_be_told_apart(
+def test_empty_versus_absent_image_factory_field_is_detected_but_does_not_count_as_a_config_change(
     empty: dict[str, Any],
 ) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
@@ -215,7 +215,7 @@ def test_changed_api_version_or_namespace_of_reference_is_not_a_difference(path:
     assert changed("v1beta1", *path, "namespace", to="other") == []
 
 
-def test_outdated_reason_shows_actual_and_wanted_value_and_the_api_group_only_if_it_differs() -> None:
+def test_reason_why_a_machine_is_outdated_shows_the_actual_and_the_wanted_value() -> None:
     assert changed("v1beta2", "infrastructureRef", "name", to="metal-2") == [
         "infrastructure MetalMachineTemplate metal-1, wanted MetalMachineTemplate metal-2"
     ]

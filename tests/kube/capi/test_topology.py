@@ -27,13 +27,13 @@ def open_scopes(lab: Kubeadm) -> list[str]:
     return [scope for scope in SCOPES if unfinished(lab.poll().snapshot, [scope])]
 
 
-def test_pools_count_as_unfinished_while_their_topology_upgrade_is_pending(lab: Kubeadm) -> None:
+def test_pool_counts_as_unfinished_until_the_topology_controller_has_given_it_the_new_version(lab: Kubeadm) -> None:
     assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["control-plane", "workers"])
     lab.set_control_plane_version(NEW)
     assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["workers"])
 
 
-def test_pools_waiting_for_topology_upgrade_do_not_count_as_parallel_rollouts(lab: Kubeadm) -> None:
+def test_preflight_accepts_several_worker_pools_that_are_all_waiting_for_a_topology_upgrade(lab: Kubeadm) -> None:
     second = wire.deployment(lab.api, replicas=0)
     second["metadata"] = wire.metadata("", "second")
     second["metadata"]["labels"][f"{PREFIX}deployment-name"] = "a"
@@ -42,12 +42,14 @@ def test_pools_waiting_for_topology_upgrade_do_not_count_as_parallel_rollouts(la
     assert decision(lab.poll(enforce=False, budgetScope="cluster")) == "roll"
 
 
-def test_preflight_checks_rollout_strategy_of_pool_whose_topology_upgrade_is_still_pending(lab: Kubeadm) -> None:
+def test_preflight_refuses_an_unsupported_strategy_in_a_pool_that_the_cluster_class_will_upgrade_later(
+    lab: Kubeadm,
+) -> None:
     lab.workers["spec"] |= {"rollout": None, "strategy": None}
     assert "max-surge" in refused_by(lab.poll())
 
 
-def test_running_run_grants_permits_for_workers_that_the_topology_controller_upgrades_later(lab: Kubeadm) -> None:
+def test_same_run_grants_worker_permits_when_the_topology_controller_upgrades_the_workers_later(lab: Kubeadm) -> None:
     lab.set_control_plane_version(NEW)
     first = lab.poll()
     lab.roll_workers(NEW)
@@ -57,7 +59,9 @@ def test_running_run_grants_permits_for_workers_that_the_topology_controller_upg
 
 
 @pytest.mark.parametrize("control_plane", [OLD, NEW])
-def test_no_worker_permit_while_its_topology_upgrade_is_pending(lab: Kubeadm, control_plane: str) -> None:
+def test_worker_gets_no_permit_while_the_topology_upgrade_of_its_pool_is_pending(
+    lab: Kubeadm, control_plane: str
+) -> None:
     """Check that no worker gets a permit while its topology upgrade is pending, because Cluster API would not create
     the replacement.
     """

@@ -42,7 +42,7 @@ def test_status_of_an_unfinished_in_place_update_names_what_it_is_waiting_for(
     assert (row.update_failed, row.update_changed_at) == (False, datetime(2026, 1, 1, 11, tzinfo=UTC))
 
 
-def test_failed_update_keeps_condition_message() -> None:
+def test_status_of_a_failed_in_place_update_includes_the_message_of_the_updating_condition() -> None:
     row = read(MARKED | HOOK, "True", reason="InPlaceUpdateFailed", message="UpdateMachine hook failed")
     assert (row.update_failed, row.updating) == (True, "InPlaceUpdateFailed: UpdateMachine hook failed")
 
@@ -65,7 +65,7 @@ def test_kubelet_counts_as_old_only_if_it_is_older_than_the_version_in_the_machi
 @pytest.mark.parametrize(
     ("key", "sources"), [("receive-machines-from-machinesets", ("a", "b")), ("move-machines-to-machineset", ("set-1",))]
 )
-def test_source_machine_sets_of_an_in_place_update_are_parsed_from_machine_set_annotations(
+def test_annotations_reveal_which_machine_sets_give_up_machines_for_an_in_place_update(
     key: str, sources: tuple[str, ...]
 ) -> None:
     item = machine_set()

@@ -77,7 +77,7 @@ def test_every_run_state_field_declares_whether_it_is_persisted(name: str) -> No
 
 
 @pytest.mark.parametrize("name", FIELDS)
-def test_state_prepared_for_lease_keeps_persisted_fields_and_resets_all_others(name: str) -> None:
+def test_run_state_saved_to_the_lease_keeps_only_the_fields_declared_as_persistent(name: str) -> None:
     kept = getattr(lasting_part(full()), name)
     assert kept == (getattr(full(), name) if name in LASTING else default(FIELDS[name]))
 
@@ -100,7 +100,7 @@ def test_restarted_pod_recovers_every_run_state_field_that_is_persisted_in_the_l
 
 
 @pytest.mark.parametrize("name", LASTING)
-def test_change_of_persisted_field_triggers_lease_write(name: str) -> None:
+def test_lease_is_written_when_a_persisted_field_of_the_run_state_changes(name: str) -> None:
     """Check that changing a persisted field triggers a Lease write, except for fields that change on every poll, which
     are written with the next renewal.
     """

@@ -68,7 +68,7 @@ def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: s
     }
 
 
-def test_run_state_in_the_lease_is_read_from_the_pinned_key_rather_than_the_legacy_pins_key() -> None:
+def test_current_format_wins_if_the_lease_stores_the_pool_specs_in_both_the_current_and_legacy_format() -> None:
     """Check that the Lease's `pinned` key wins over the legacy `pins` key.
 
     Both can be present after switching between an older and a newer release.
@@ -116,7 +116,7 @@ def test_remediations_recorded_by_the_previous_release_count_towards_max_remedia
 
 
 @pytest.mark.thorough
-def test_run_is_refused_if_the_last_run_used_the_previous_release_and_left_no_result_after_a_reboot() -> None:
+def test_run_is_refused_if_an_older_release_rebooted_a_machine_and_never_stored_its_run_result() -> None:
     bench = until(45)
     replaced(bench, "reboot-proven")
     again = next_run(bench, "another-run")
@@ -151,7 +151,7 @@ def test_lease_still_has_every_key_that_previous_release_requires(moment: str) -
         assert keys(list(own)) >= keys(list(other))
 
 
-def test_previous_release_knows_every_remediation_state_and_machine_lifecycle_stage_stored_in_the_lease() -> None:
+def test_remediation_states_and_machine_stages_in_the_lease_are_readable_by_the_previous_release() -> None:
     known = {"intended", "sent", "unknown", "proven", "not come back", "unproven", "refused"}
     assert {state.value for state in State} <= known
     memory = lease_state_of(RECORDED["act-sent"]).progress

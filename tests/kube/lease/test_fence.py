@@ -83,7 +83,7 @@ def test_first_pod_acquires_precreated_empty_lease(
     assert lease(world)["spec"]["holderIdentity"] == ME
 
 
-def test_pod_that_is_not_the_runs_first_reports_the_lease_as_deleted_if_it_finds_it_empty(
+def test_restarted_pod_concludes_that_the_lease_was_deleted_if_it_finds_the_lease_empty(
     bench: Bench, world: Simulation
 ) -> None:
     put_bare_lease(world, {})
@@ -161,7 +161,7 @@ def test_lease_held_by_a_finished_workflow_does_not_block_a_new_run(
     ],
     ids=["its outcome", "its act"],
 )
-def test_run_treats_its_lease_as_lost_when_the_holder_changes_even_if_its_own_state_is_still_stored(
+def test_run_treats_its_lease_as_lost_once_the_lease_names_another_holder_or_none(
     bench: Bench, world: Simulation, kept: LeaseState, holder: str, told: str
 ) -> None:
     put_lease(world, kept, holder)
@@ -171,12 +171,14 @@ def test_run_treats_its_lease_as_lost_when_the_holder_changes_even_if_its_own_st
     assert later.lost == why
 
 
-def test_write_without_holding_lease_raises_lost(bench: Bench) -> None:
+def test_writing_to_the_lease_without_holding_it_raises_an_error(bench: Bench) -> None:
     with pytest.raises(Lost, match=f"Lease {LEASE_NAME} is not held"):
         fence(bench).write(LeaseState())
 
 
-def test_write_removes_obsolete_annotations(bench: Bench, world: Simulation) -> None:
+def test_writing_an_empty_state_to_the_lease_removes_the_annotations_of_the_previous_state(
+    bench: Bench, world: Simulation
+) -> None:
     mine = holding(bench, LeaseState(outcome=outcome(3)))
     assert set(stored(world)) == {"capi-rollout/outcome"}
     mine.write(LeaseState())
@@ -231,7 +233,7 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     assert world.find("Lease", LEASE_NAME) is None
 
 
-def test_reading_the_lease_without_acquiring_it_reports_no_conflict_if_it_is_free_or_held_by_this_run(
+def test_reading_the_lease_reports_no_other_holder_if_it_is_free_or_held_by_this_run(
     bench: Bench, world: Simulation
 ) -> None:
     assert fence(bench).peek() == (LeaseState(), None)

@@ -134,7 +134,7 @@ def command(message: str) -> None:
 
 
 @pytest.mark.parametrize("case", [*WRONG, *UNNOTICED])
-def test_invalid_annotation_is_rejected_with_its_name_and_repair_command(case: str) -> None:
+def test_error_for_an_invalid_lease_annotation_gives_its_name_and_a_repair_command(case: str) -> None:
     name, content = {**WRONG, **UNNOTICED}[case]
     with pytest.raises(Malformed) as caught:
         lease_state_of(lease(**{name: json.dumps(content)}))
@@ -192,7 +192,7 @@ def test_lease_is_malformed_if_it_lists_both_a_completed_and_a_pending_reboot_fo
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", ["act at '2026-01-01T11:00:00' 0", "rank 99", "budget is {}"])
-def test_malformed_annotation_refuses_run_and_is_left_unchanged(case: str) -> None:
+def test_run_is_refused_if_a_lease_annotation_is_malformed_and_does_not_overwrite_it(case: str) -> None:
     name, content = WRONG[case]
     bench = Bench().roll()
     assert bench.run().exit is Exit.DONE

@@ -106,7 +106,7 @@ def test_losing_lease_stops_all_remediation(loss: str, restart: bool) -> None:
 
 
 @pytest.mark.thorough
-def test_later_pod_does_not_recreate_deleted_lease() -> None:
+def test_restarted_pod_does_not_recreate_the_runs_lease_after_it_was_deleted() -> None:
     bench = hung()
     world = bench.simulation
     world.at(15 * MINUTE, lambda: faults.drop_lease(world, LEASE_NAME))
@@ -116,7 +116,7 @@ def test_later_pod_does_not_recreate_deleted_lease() -> None:
     assert world.find("Lease", LEASE_NAME) is None, "an empty one would be a new budget"
 
 
-def test_first_pod_of_later_step_does_not_recreate_deleted_lease() -> None:
+def test_workers_step_does_not_recreate_a_lease_that_was_deleted_after_the_control_plane_step() -> None:
     """Check that the workers step does not recreate a Lease, with this run's remediation records, that was deleted
     after the control-plane step.
     """
@@ -159,7 +159,7 @@ def test_run_that_lost_its_lease_does_not_reacquire_it_after_the_new_holder_ends
     assert not later.held
 
 
-def test_restarted_pod_waits_for_a_busy_lease_if_its_run_has_never_held_the_lease() -> None:
+def test_restarted_pod_waits_for_another_run_to_release_the_lease_if_its_own_run_never_held_it() -> None:
     bench = Bench()
     world = bench.simulation
     held_by_another(world)

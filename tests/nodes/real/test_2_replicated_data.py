@@ -107,7 +107,7 @@ def test_rollout_with_a_health_check_and_a_rejoin_hook_loses_no_acknowledged_wri
     assert (lost, min(copies.samples), copies.samples[-1]) == ([], 2, 3)
 
 
-def test_replacing_all_workers_without_the_gate_loses_writes_to_the_store_on_their_disks(
+def test_replacing_all_workers_without_the_gate_loses_data_that_is_replicated_on_their_disks(
     lab: Lab, store: Store
 ) -> None:
     """The hook's repair is still tried as soon as a new Node is Ready, but by then the next worker is leaving."""

@@ -73,11 +73,11 @@ def defaults(facts: Facts) -> Iterator[Row]:
 
 
 def _of_environment(controller: Controller) -> Iterator[Row]:
-    """Flag the Argo controller's environment variables that make a Workflow's `status.nodes` unreadable for the report
-    step.
+    """Flag two environment variables of the Argo controller that keep the report step from reading a Workflow's
+    `status.nodes`.
 
-    One offloads that field from the Workflow. The other selects a compression other than gzip, which Argo applies above
-    1 MiB.
+    The first moves that field out of the Workflow object (offloading). The second makes Argo compress it with something
+    other than gzip, which happens once the Workflow exceeds 1 MiB.
     """
     metadata = controller.deployment["metadata"]
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
@@ -137,9 +137,10 @@ def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
 
 
 def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
-    """Flag templates and arguments in Argo's `workflowDefaults` that have the same name as one of ours.
+    """Flag templates and arguments in Argo's `workflowDefaults` whose names this tool also uses.
 
-    Argo merges templates of the same name. It also passes each argument to the exit handler's input of the same name.
+    Argo would merge such a template into this tool's step of the same name. Such an argument would override the exit
+    handler's input of the same name.
     """
     for name in sorted(_names(spec, "templates") & _names(template, "spec", "templates")):
         yield Mark.BAD, f"templates[{name}]", "is merged into the step of the same name"

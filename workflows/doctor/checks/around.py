@@ -1,4 +1,4 @@
-"""The `doctor` checks of the installation's surroundings.
+"""Miscellaneous `doctor` checks.
 
 They cover the kubeconfig context, Argo CD's custom health check, the Secrets for Talos and for notifications, and runs
 that have stalled.
@@ -152,8 +152,8 @@ def _never_begun(facts: Facts, run: Object) -> bool:
 def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
     """Return a message if the Cluster's Lease is held by a run that has stopped renewing it, else None.
 
-    `namespace` is the one in which this installation's runs execute. A finished run in it is not reported, because the
-    next run takes over the Lease. A run in any other namespace is reported even if it has finished.
+    `namespace` is where this installation's Workflows run. A finished run in that namespace is not reported, because
+    the next run takes over its Lease. A run in any other namespace is reported even if it has finished.
     """
     holder, renewed = Holder.parse(text(lease, "spec", "holderIdentity")), instant(lease, "spec", "renewTime")
     if holder is None or renewed is None or facts.now - renewed <= SILENT:

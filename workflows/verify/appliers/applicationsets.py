@@ -32,8 +32,8 @@ CHANGING = ("kustomize", "directory", "plugin", "helm")
 def applications(item: Object, context: Context) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
-    A part that cannot be resolved offline is an error if it may change machines. Otherwise it is only added to
-    `context.elsewhere`, the list of content that `verify` could not read.
+    Some template values, and any `templatePatch`, cannot be resolved offline. That is an error if it may change
+    machines. Otherwise they are only added to `context.elsewhere`, the list of content that `verify` could not read.
     """
     made = list(_made(item, context))
     if not any(each.judged for applier, _ in made for each in applier.objects):
@@ -75,11 +75,12 @@ def _generate(item: Object) -> str:
 
 
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
-    """Report each part of an ApplicationSet that `verify` cannot resolve offline.
+    """Add a finding to `applier` for each part of the ApplicationSet `item` that `verify` cannot resolve offline.
 
-    The findings are added to `applier`, an Application generated from the set, which is then returned. Nothing is added
-    if it has no objects that `verify` checks. All Applications of the set get identical findings, so the user sees each
-    only once.
+    `applier` is one Application generated from the set, and is also the return value. It gets no findings if it has no
+    objects that `verify` checks.
+
+    All Applications of the set get identical findings, so the user sees each finding only once.
     """
     if any(each.judged for each in applier.objects):
         unread = [
@@ -138,11 +139,11 @@ def _over(below: Node, above: Node) -> Node:
 
 
 def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
-    """Yield (folder, copy of the Application template with that source path) for each folder that the path may refer
-    to.
+    """Expand an Application template whose source path has an unresolved variable into one copy for each matching
+    folder.
 
-    This applies to a path with an unresolved variable: `clusters/{{name}}` is matched as `clusters/*`. If the path has
-    no such variable or no folder matches, yield ("", template).
+    For example, `clusters/{{name}}` matches the folders `clusters/*`. Yield (folder, copy with that folder as its
+    path). If the path has no variable or no folder matches, yield ("", template).
     """
     for keys in _sources(template):
         path = template.text(*keys, "path")

@@ -19,10 +19,10 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """The location of a manifest in the repository, as a set of paths. It is used to find the Argo CD configuration
-    whose paths are most similar.
+    """The file paths that are associated with a manifest, such as its own file and the file of the Application that
+    applies it.
 
-    The paths include, for example, the manifest's own file and the file of the Application that applies it.
+    If a repository configures several Argo CD instances, these paths are used to pick the one whose files are nearest.
     """
 
     def __init__(self, paths: Iterable[str]) -> None:
@@ -72,9 +72,10 @@ class ArgoCds:
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """Return the Argo CD instances that may sync this object.
 
-        None in the list stands for an instance whose argocd-cm is not in the repository. If several instances are
-        equally likely, all are returned. It is harmless if `verify` asks for a setting in an instance that does not
-        need it, but a sync can block forever if the right instance lacks the setting.
+        None in the list stands for an instance whose argocd-cm is not in the repository.
+
+        If several instances are equally likely, all are returned, so that `verify` checks the settings of each.
+        Checking one too many is harmless, whereas a missing setting in the right instance can block a sync forever.
         """
         if len(self.known) < 2:
             return [*self.known] or [None]

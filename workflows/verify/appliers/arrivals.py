@@ -1,10 +1,9 @@
 """Walk a repository's Argo CD Applications, Flux Kustomizations and HelmReleases.
 
-The walk starts at the top-level ones, which nothing else applies, and follows the child Applications and other objects
-that they apply.
+The walk starts at the top-level ones, which nothing else applies, and continues with the child objects that they apply.
 
-One file may be applied to several clusters, each with its own patches and ConfigMaps. Each such use (an Arrival) is
-therefore read separately.
+One file may be applied to several clusters, with different patches and ConfigMaps. It is then read once for each use,
+and each use is an `Arrival` object.
 """
 
 import json
@@ -33,9 +32,9 @@ class Arrival:
     around: list[Object]
     """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
     home: str = ""
-    """The folder of the cluster to which this Application or Kustomization belongs.
+    """The folder that identifies the management cluster of this top-level Argo CD Application or Flux Kustomization.
 
-    Empty if another Application or Kustomization applies this one, or if the repository has only one cluster.
+    Empty if the object is not top-level (another one applies it), or if the repository has only one cluster.
     """
     start: str = ""
     """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
@@ -66,8 +65,8 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
     """Return all Applications, Flux Kustomizations and HelmReleases in the repository, each with the objects that it
     applies.
 
-    The argument `first` is where the search starts. It holds the repository's objects as read from the files, before
-    Argo CD or Flux patches them.
+    The search starts from the objects in `first`. These are read directly from the files, without any patches from Argo
+    CD or Flux.
     """
     arrivals = [
         Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)
@@ -99,10 +98,10 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
 
 
 def _begins(first: Applier, item: Object) -> tuple[str, str]:
-    """Return (home, start) for a top-level Argo CD Application or Flux Kustomization.
+    """Return two paths for a top-level Argo CD Application or Flux Kustomization.
 
-    `home` is the folder that holds its manifest. `start` is the file or kustomization folder that a user applies by
-    hand to create it.
+    The first is the folder that holds its manifest. The second is the file or kustomization folder that a user applies
+    by hand to create it.
     """
     return (first.folder, first.folder) if first.builds[0].folders else (os.path.dirname(item.path), item.path)
 

@@ -73,7 +73,8 @@ def _builds(item: Object, path: str, around: list[Object], context: Context) -> 
 def _is_ours(item: Object, path: str, context: Context) -> bool:
     """Return whether a Flux Kustomization's source is the repository being verified.
 
-    If neither the git remotes nor the manifests show it, infer it from the Kustomization's path.
+    The source's URL is compared with the git remotes and with the repository's own Flux source. If that is
+    inconclusive, the answer is inferred from the Kustomization's path.
     """
     kind, name = source = _source(item)
     url = context.repositories.get(source)
@@ -199,7 +200,8 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
 def _looked_at(item: Object, kind: str, url: str) -> str:
     """Return a shell command with which the user can inspect a Flux source outside this repository.
 
-    For a git source, the command clones and verifies it. Otherwise it lists the Kustomization's objects in the cluster.
+    For a git source, the command clones it and runs `capi-rollout verify`. For any other source, the command is `flux
+    tree`, which lists the Kustomization's objects in the cluster.
     """
     if kind == "GitRepository" and url:
         return f'built=$(mktemp -d) && git clone -- {shell.word(url)} "$built" && capi-rollout verify "$built"'

@@ -24,7 +24,7 @@ class Places:
         self._roots = [top, *above] if top else above
         self.remotes = {address(each) for each in remotes}
         self._at: dict[str, str] = {}
-        """Maps each non-empty folder being verified from its real path to its path as the caller wrote it."""
+        """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
         for at in {os.path.dirname(path) or "." for path in paths}:
             while (real := self._place(at)) not in self._at:
                 self._at[real] = at

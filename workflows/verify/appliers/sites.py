@@ -1,14 +1,14 @@
 """Guess which management cluster each top-level Argo CD Application or Flux Kustomization belongs to.
 
-A user applies these top-level objects (roots) by hand, so the repository does not name their cluster. By default, each
-folder of roots is assumed to be one cluster.
+A user applies these top-level objects by hand, so the repository does not name their cluster. By default, those in the
+same folder are assumed to belong to the same cluster.
 
-Two roots must belong to different clusters if both define an object that a cluster has only once, such as `argocd-cm`.
-Each root's file is then assigned to the first cluster where it causes no such clash.
+Some objects, such as `argocd-cm`, exist only once in a cluster. If two top-level objects both define one, they must
+belong to different clusters. Each of their files is then assigned to the first cluster where it causes no such clash.
 
-Other duplicates are more likely mistakes than signs of a second cluster. A duplicate machine pool usually comes from
-copying a cluster's folder without renaming the pool. If two roots apply the same file, one of them is usually
-redundant.
+Other duplicates are treated as likely mistakes, not as signs of a second cluster. For example, a pool is defined twice
+when someone copies a cluster's folder without renaming the pool. And if two top-level objects apply the same file, one
+of them is usually redundant.
 """
 
 from collections.abc import Iterator
@@ -20,10 +20,9 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import APPLIERS, Key, Object
 
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
-"""The kinds of objects that one management cluster should define only once.
+"""The kinds of objects whose duplicate definitions show that two files are meant for different management clusters.
 
-If two files define the same object of such a kind, `verify` assumes that the files are for different clusters. Among
-ConfigMaps, only argocd-cm counts.
+One cluster would not define the same object of such a kind twice. Among ConfigMaps, only argocd-cm counts.
 """
 Brought = dict[tuple[str, Key], str]
 """A mapping that shows where each object is defined.
@@ -81,10 +80,11 @@ def _are_several(roots: list[Root]) -> bool:
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Return a management cluster ID for each file or kustomization in the folder `home` that a user applies by hand.
+    """Guess the management cluster of each file or kustomization in the folder `home` that a user applies by hand, and
+    return an ID for each.
 
-    The repository does not name these clusters, so they are inferred. The first cluster's ID is the folder's name, so
-    that this ID stays the same when a second cluster is added.
+    The repository does not name these clusters. The first cluster gets the folder's name as its ID, so that this ID
+    stays the same when a second cluster is added.
     """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)

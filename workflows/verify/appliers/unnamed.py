@@ -28,9 +28,11 @@ def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> l
 def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
     """Split the files into groups that a user may apply together, keyed by folder.
 
-    Normally all files form one group. If two folders define the same object, they are assumed to be separate
-    installations, and each gets its own group. For example, if `sites/a` and `sites/b` do, then they and the rest of
-    `sites` are all split off from the files outside `sites`.
+    Normally all files form one group. But two folders that define the same object are assumed to be separate
+    installations.
+
+    For example, if `sites/a` and `sites/b` define the same object, there are up to four groups: `sites/a`, `sites/b`,
+    the rest of `sites`, and the files outside `sites`.
     """
     parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
     below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)

@@ -43,10 +43,10 @@ def _identity(item: Object, namespace: str, name: str) -> Identity:
 def patched(
     items: list[Object], target: Node | None, patch: Node, options: Node | None = None, *, texts: bool = False
 ) -> list[Object]:
-    """Apply a patch and return all objects, except those that `$patch: delete` removes. Raises NoFit.
+    """Apply a kustomize patch, and return all objects except those that `$patch: delete` removes. Raises NoFit.
 
-    If the patch has a target, its label and annotation values (including null) are first converted to strings, as in
-    kustomize. Pass `texts=True` to convert them for a patch without a target too.
+    Like kustomize, this first converts the patch's label and annotation values (including null) to strings if the patch
+    has a target. With `texts=True`, they are converted even without a target.
     """
     if isinstance(patch.value, list):
         return _operated(items, target, patch)

@@ -1,8 +1,7 @@
-"""Rules about how Argo CD and Flux apply objects: content that `verify` cannot read, and objects applied never or
-twice.
+"""The `verify` rules about how Argo CD and Flux apply objects.
 
-A further rule covers a kustomization's `namespace:`, which moves every object, even one that deliberately names another
-namespace.
+They report content that `verify` cannot read, and objects that are applied never or twice. They also report a
+kustomization whose `namespace:` overrides an object that deliberately names another namespace.
 """
 
 import os
@@ -89,8 +88,8 @@ def unlisted(tree: Tree) -> Iterator[Finding]:
 def ignored(tree: Tree) -> Iterator[Finding]:
     """Yield an error for each build that needs a file that git ignores, because no other clone could build it.
 
-    Helm chart files may be ignored, because they are fetched. So may the secret input files of a build that is applied
-    by hand.
+    There are two exceptions. The files of a Helm chart need not be in git, because they are fetched. Neither do the
+    secret input files of a build that a user applies by hand.
     """
     if not tree.in_git(tree.folder):
         return

@@ -65,9 +65,9 @@ def diff(since: str, place: Place) -> str:
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
     """Yield (new, old) for each object that also exists in the earlier commit.
 
-    The old version is normally in the same file and applied by the same Application or Kustomization. An object that
-    has moved is matched by name. Objects of separate installations are not paired just because they share a name. An
-    object still matches if its namespace has been made explicit.
+    An object is normally matched by its file and by the Application or Kustomization that applies it, so objects of
+    separate installations are not paired just because they share a name. An object that has moved is matched by name.
+    Making its namespace explicit does not prevent a match.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}

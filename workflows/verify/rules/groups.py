@@ -49,9 +49,10 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
 
 @lru_cache(1024)
 def _nearest_kind(group: str, written: str) -> str | None:
-    """Return the known kind of which `written` is probably a misspelling, or None.
+    """Return the known Kubernetes kind of which `written` is probably a misspelling, or None.
 
-    A misspelling differs by at most two added or dropped letters. Real kinds differ by more.
+    A name counts as a misspelling if at most two letters are added or dropped. Two different real kinds are never that
+    similar.
     """
     names = (kind.name for kind in JUDGED if kind.group == group)
     return next((name for name in names if sum(each[0] in "+-" for each in ndiff(written, name.lower())) <= 2), None)

@@ -11,17 +11,18 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""A placeholder key that matches no real name, for objects of other kinds.
+"""A dummy grouping key that matches no real name.
 
-It is used when the repository's objects are indexed to find MachineDeployments by cluster name, or Clusters by
-control-plane name.
+For example, when the repository's objects are grouped to find MachineDeployments by cluster name, objects of all other
+kinds get this key. The same is done to find Clusters by control-plane name.
 """
 
 
 def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     """Return each pair of objects (first, second) in which the first must be applied before the second.
 
-    A bootstrap template must be applied before its MachineDeployments, and those before their cluster's control plane.
+    The required order is: bootstrap templates, then the MachineDeployments that use them, then the cluster's control
+    plane.
     """
     # A name with an unfilled clusterctl variable links objects only within one template.
     found = ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)

@@ -35,10 +35,10 @@ def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
-    """Yield each Cluster or pool that GitOps applied before the change (`before`) but no longer applies (`tree`).
+    """Yield each Cluster or pool that Argo CD or Flux applied before the change, but no longer applies.
 
-    Each item has three parts: the Application or Kustomization that used to apply the object, the object itself, and
-    the current manifest of that Application or Kustomization.
+    `before` is the old repository and `tree` the new one. Each item has three parts: the Application or Kustomization
+    that used to apply the object, the object itself, and the new manifest of that Application or Kustomization.
     """
     by = {each.identity: each.by for each in tree.appliers if each.by and each.by.kind in PRUNES}
     broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
@@ -52,8 +52,7 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
 def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
     """Return identifiers of the clusters to which the GitOps repository deploys this object.
 
-    A manifest that is still in the repository does not count if no Application or Kustomization refers to its file any
-    longer.
+    A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
     named = (each for each in tree.around(applier, name_of).get(item.name, []) if each[1].key[:2] == item.key[:2])
     same = (other for other, each in named if same_namespace(other.key(each)[2], applier.key(item)[2]))

@@ -56,7 +56,7 @@ def references_of(item: Object) -> Iterator[Reference]:
 
 
 def referred(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
-    """Return the objects of the tree that an object refers to."""
+    """Return the objects in the repository that `item` refers to."""
     return [found for each in references_of(item) for found in tree.meant(applier, each.name, each.means)[:1]]
 
 
@@ -108,8 +108,8 @@ def _reference(item: Object, *path: str | int) -> Iterator[Reference]:
 def references(tree: Tree) -> Iterator[Finding]:
     """Yield a finding for each reference to a Cluster API object that is not in the repository.
 
-    Builds that use unsupported kustomize features are skipped, because replacements or name references may rewrite the
-    names.
+    A kustomize build is skipped if it uses features that `verify` cannot evaluate. Such features, for example
+    `replacements` or name references, may rewrite the referenced names.
     """
     opaque = {by for by in tree.subjects for each in by.problems if (each.rule, each.level) == ("unread", Level.ERROR)}
     for applier, item in tree.judged:

@@ -35,7 +35,10 @@ def build(tree: Tree) -> Iterator[Finding]:
 
 
 def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
-    """Yield a finding for each encrypted secretGenerator input that is not decrypted. Only Flux can decrypt those."""
+    """Yield a finding for each encrypted file that a secretGenerator reads without it being decrypted first.
+
+    Only Flux can decrypt such files.
+    """
     if applier.by_unseen_flux or (applier.by_flux is not None and _decrypts(applier.by_flux)):
         return
     folders = sorted({folder for each in applier.builds for folder in each.folders} - skipped)

@@ -31,11 +31,11 @@ def patches(tree: Tree) -> Iterator[Finding]:
 
 
 def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Chains") -> Iterator[Finding]:
-    """Yield the problems in a Sidero Server's Talos patches. They are checked once for each pool that may use the
-    Server, on top of that pool's patches.
+    """Yield the problems in a Sidero Server's Talos patches.
 
-    A problem is only a warning if the Server may never join that pool, and the patches are fine for another pool that
-    it may join.
+    The patches are checked once for each pool that may use the Server, on top of that pool's own patches. A problem is
+    lowered to a warning if it is uncertain whether the Server joins that pool, and the patches work for another
+    candidate pool.
     """
     results = []
     for pool in pools:

@@ -24,7 +24,7 @@ checked.
 """
 HEALTH = ("healthCheck", "machineHealthCheck")
 ON = ("enabled", "enable")
-"""The names of the key that enables a health check in a Cluster's topology: in v1beta2, then in v1beta1."""
+"""The key that enables a MachineHealthCheck in a Cluster's topology: `enabled` in v1beta2, `enable` in v1beta1."""
 NO_MACHINES = {"infrastructureCluster", "machinePoolClass"}
 """ClusterClass patch targets that do not affect the control plane or MachineDeployments."""
 

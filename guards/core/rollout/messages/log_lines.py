@@ -25,8 +25,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 def progress(poll: Poll) -> tuple[int, int]:
     """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    Normally they count machines. They count pods instead if the Workflow starts extra pods to run each machine's hooks
-    and display its progress. Then `done` is 0, and `total` estimates how many of those pods have yet to run.
+    Normally they count machines. But the Workflow may start extra pods that run each machine's hooks and display its
+    progress. In that case the result is (0, the estimated number of those pods that have yet to run).
     """
     through, total = _machines(poll)
     if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):

@@ -127,10 +127,10 @@ def _overdue(poll: Poll) -> Iterator[Message]:
 
 
 def _way_out(poll: Poll, wait: Wait) -> str:
-    """Return the command with which an operator can make the rollout continue despite the delay `wait`.
+    """Return the command with which an operator can skip the delay `wait`, so that the rollout continues.
 
-    If a machine's removal is delayed, this is a `gate open` command for that machine. Otherwise it is a kubectl command
-    that deletes the record of the unfinished replacement.
+    If a machine's removal is being delayed, the command is `gate open` for that machine. Otherwise it is a kubectl
+    command that deletes the stored record of the unfinished machine replacement.
     """
     held = (m for turn in plan(poll) if wait in turn.waits for removal in turn.removals for m in removal.machines)
     if machine := next(held, None):

@@ -71,8 +71,9 @@ def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
     """Yield the name of each unavailability budget that is exceeded because too many replicas have no available
     machine.
 
-    Replicas that are missing because of scaling, or because the workload cluster is unreachable, do not count. Nor does
-    a new control-plane machine that is still starting while the next old one is deleted.
+    Three cases do not count against a budget: replicas that are missing because of scaling, machines that only appear
+    down because the workload cluster is unreachable, and a new control-plane machine that is still starting while the
+    next old one is deleted.
     """
     for counts in filter(None, (*budgets(poll), other_budget(poll))):
         if counts.unexplained_slots > counts.allowed:
@@ -80,10 +81,10 @@ def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
 
 
 EMPTY_SLOTS = Sustained("G5", _over_budget_in_slots, looks=3, period=timedelta(seconds=30), in_every_step=True)
-"""The condition of rule G5: more replicas are missing or unavailable than the budget allows.
+"""The test for budget rule G5: more replicas are missing or unavailable than the budget allows.
 
-It counts only after several polls in a row, because a gap of a few seconds between the old and the new machine is
-normal.
+This must be true for several polls in a row to count as a violation. A gap of a few seconds between the old and the new
+machine is normal.
 """
 
 SUSTAINED_VIOLATIONS = (EMPTY_SLOTS,)

@@ -64,9 +64,10 @@ class Counts:
     def unexplained_slots(self) -> int:
         """Return how many replicas have no available machine and count against the unavailability budget.
 
-        Replicas that are missing because of scaling, or because the workload cluster is unreachable, do not count. Nor
-        does a new control-plane machine that is still starting while the next old one is deleted. Deleting a surplus
-        machine does not lower the count, because that machine was never one of the desired replicas.
+        A replica does not count if it is missing because of scaling, or because the workload cluster is unreachable. A
+        new control-plane machine that is still starting while the next old one is deleted does not count either.
+
+        A surplus machine is not one of the desired replicas, so deleting it does not lower the count.
         """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
@@ -180,9 +181,10 @@ def _uncreated(pool: Pool, poll: Poll) -> int:
 
 
 def handover_ends_in(counts: Counts, poll: Poll) -> timedelta | None:
-    """Return how much longer one control-plane machine may be starting while another is deleting (rule G3).
+    """Return the time left until the run stops tolerating that one control-plane machine is starting while another is
+    being deleted (rule G3).
 
-    Return None if there is no such overlap.
+    Return None if no two machines are in that situation.
     """
     if counts.handover is None or poll.memory.handover is None:
         return None

@@ -12,11 +12,14 @@ from guards.shared.canary import pool_key
 
 
 def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return a snapshot that marks or omits the pools that the run does not roll out.
+    """Return a snapshot in which the pools that the run does not roll out are omitted or marked.
 
-    An exempt worker pool is omitted, and an exempt control plane is marked as exempt. In enforce mode, the machines of
-    an OnDelete worker pool count as up to date, and a worker pool with an unsupported strategy is marked with the
-    reason. Calling this twice changes nothing more.
+    An exempt worker pool is omitted. An exempt control plane is marked as exempt.
+
+    Enforce mode has two more cases. The machines of an OnDelete worker pool count as up to date. A worker pool with an
+    unsupported rollout strategy gets an explanation in its field `wrong_strategy`.
+
+    The function is idempotent.
     """
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
@@ -43,11 +46,12 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
 
 
 def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Return a snapshot that marks a worker pool's rollout strategy as unsupported, or an OnDelete pool as up to date.
+    """Return the snapshot, updated for a worker pool whose rollout strategy is unsupported or OnDelete.
 
-    For an unsupported strategy, the pool's `wrong_strategy` is set to the reason. The machines of an OnDelete pool
-    count as up to date because an operator replaces them, not the run. They still count against the unavailability
-    budget, and their replacements are tracked.
+    If the strategy is unsupported, the reason is stored in the pool's `wrong_strategy`.
+
+    If it is OnDelete, the pool's machines are marked as up to date, because an operator replaces them, not the run.
+    They still count against the unavailability budget, and their replacements are tracked.
     """
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(each.text for each in strategy_of(pool))

@@ -69,9 +69,10 @@ def pause_commands(snapshot: Snapshot) -> tuple[str, ...]:
 
 
 def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
-    """Return the command that pauses the whole Cluster, if an in-place update is running in a pool that is not gated.
+    """Return the command that pauses the whole Cluster, if an in-place update is running in a pool that the gate does
+    not block.
 
-    The Machine controller performs such updates. Pausing the pool or annotating the Cluster does not stop it.
+    The Machine controller performs in-place updates, and neither pausing the pool nor annotating the Cluster stops it.
     """
     cluster = snapshot.cluster
     if not any(_has_active_update(snapshot, pool) and not is_held(snapshot, pool) for pool in snapshot.pools):
@@ -83,8 +84,8 @@ def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
 def _is_parked(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the pool is paused and will create no machines.
 
-    That is so if the control-plane or MachineDeployment object itself is paused, and has exactly its desired number of
-    machines.
+    This requires that the control-plane or MachineDeployment object itself is paused. The pool must also have exactly
+    its desired number of machines.
     """
     living = sum(m.deleting_since is None for m in snapshot.machines_in(pool))
     return str(pool) in pool.paused and living == pool.replicas

@@ -79,8 +79,8 @@ def provider_fits(poll: Poll) -> Iterator[Finding]:
 def remediation_is_supported(poll: Poll) -> Iterator[Finding]:
     """Refuse the run if `maxRemediations` is above 0 but the cluster does not support remediation.
 
-    The check is skipped if the control plane's provider is not the one in the config file. `maxRemediations` may then
-    just be the default for the configured provider, and a default should not block a rollout of the workers.
+    The check is skipped if the config file names the wrong control-plane provider. The value may then only be that
+    provider's default, which should not block a rollout of the workers.
     """
     snapshot, asked = poll.snapshot, poll.parameters.max_remediations
     if asked and snapshot.no_remediation and not snapshot.wrong_provider:
@@ -246,8 +246,8 @@ def budget_left(poll: Poll) -> Iterator[Finding]:
 def down_by_itself(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
 
-    A starting machine is normally up to date. But a commit can make it outdated while it boots, so the newest machine
-    of a pool can count as starting even if it is outdated.
+    An outdated machine can count as starting up only if it is the newest of its pool. That happens when a new commit
+    arrives while the machine boots.
     """
     if machine.deleting_since is not None or not counts_as_down(machine, poll):
         return False

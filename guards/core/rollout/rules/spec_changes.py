@@ -48,9 +48,11 @@ def changed(poll: Poll) -> Iterator[Finding]:
 def supervised(poll: Poll) -> dict[str, int]:
     """Return the latest generation of each pool that this run monitored, by pool UID.
 
-    After a failed run, the next one normally needs `--acknowledge`. An empty result lifts that requirement. It is
-    returned if the run kept within its budget and ends because the cluster changed mid-run, a hook failed, or a removal
-    is blocked by something that waiting cannot resolve.
+    If this run fails, these generations make the next run require `--acknowledge`.
+
+    The result is empty, so that no acknowledgement is needed, if the run kept within its budget and ends for one of
+    three reasons: the cluster changed mid-run, a hook failed, or a removal is blocked by something that waiting cannot
+    resolve.
     """
     final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
     is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))

@@ -37,7 +37,11 @@ def _resolved(machines: int | None, pool: Pool) -> str:
 
 
 def strategy_of(pool: Pool) -> Iterator[Finding]:
-    """Yield findings unless the pool's strategy deletes first, one machine at a time, which needs no spare machine."""
+    """Yield a finding for each setting of the pool's rollout strategy that is unsuitable for a cluster without a spare
+    machine.
+
+    The strategy must replace one machine at a time, and delete the old machine before it creates the new one.
+    """
     if pool.scope is Scope.WORKERS and pool.replicas == 0:
         return  # it creates no machine
     if pool.strategy.type != "RollingUpdate":

@@ -40,8 +40,8 @@ nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 1
 LONGEST_RECHECK = timedelta(hours=12)
 """The longest time that a run stays suspended before it evaluates a failing health check again.
 
-Up to this limit, each suspension lasts a quarter of the time that the run has already waited. A suspended run does not
-count towards `maxConcurrentClusters`, so another cluster can roll out meanwhile.
+The run suspends itself so that it does not count towards `maxConcurrentClusters`, and another cluster can roll out
+meanwhile. Each suspension lasts a quarter of the time that the run has already waited, up to this limit.
 """
 
 
@@ -85,7 +85,7 @@ def _first_in_line(poll: Poll, step: Scope) -> Turn | None:
 
 
 def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
-    """Return whether the pool has all its machines, and all of them are stable.
+    """Return whether the pool has all its machines, and all of them have been available long enough to count as stable.
 
     Three kinds of machines are ignored: unavailable ones that are waiting to be removed (their UIDs are in `held`),
     surplus workers that have not come up, and workers that cannot be created until the control plane is upgraded.

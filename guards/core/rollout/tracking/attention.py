@@ -23,16 +23,17 @@ It moves a little between polls, because the API server's clock is only estimate
 
 
 def may_need_a_person(wait: Wait) -> bool:
-    """Return whether the wait might never end without an operator."""
+    """Return whether this delay of the rollout might never end unless an operator acts, as with a pending approval or a
+    failing health check.
+    """
     return is_failing(wait) or is_precondition(wait) or wait.rule in ("approval", "suspended", "cycle")
 
 
 def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
-    """Return when the run began to wait for something that may need an operator, such as a failing health check. None
-    if there is no such wait.
+    """Return when the run began to wait for something that may need an operator, such as a failing health check.
 
-    The time is not reset if a check passes briefly or a machine flaps. The caller keeps it for the next poll in
-    `RunState.held_since`.
+    None if the run is not waiting for such a thing. The time is not reset if a check passes briefly or a machine flaps.
+    The caller stores the result in `RunState.held_since` for the next poll.
     """
     waits, since = tuple(waits), poll.memory.held_since
     if any(_was_approved(poll, each) for each in poll.memory.waits):
@@ -46,8 +47,8 @@ def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime |
 def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
     """Estimate when the health checks will have been passing for their whole `stableFor` period.
 
-    The result is stored in `RunState.stable_at`. Later polls keep the first estimate, even while the rollout is briefly
-    waiting for an unavailable machine and not for a check.
+    The first estimate is saved in `RunState.stable_at`, and later polls reuse it. It is kept even if the rollout
+    briefly waits for an unavailable machine instead of a health check.
     """
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None

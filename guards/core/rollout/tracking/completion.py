@@ -66,9 +66,10 @@ It must hold for several polls in a row. Machine conditions can flap, and contro
 
 
 def done_since(poll: Poll, scope: Scope) -> datetime | None:
-    """Return the time since which all machines of the scope have been up to date and available.
+    """Return the time since which all machines of `scope` (the control plane or the workers) have been up to date and
+    available.
 
-    None if they are not, or have not been for long enough.
+    None if they are not, or if that state is too recent to be confirmed.
     """
     if any(is_settling(machine, poll) for machine in poll.snapshot.machines_of(scope)):
         return None

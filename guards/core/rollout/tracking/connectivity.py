@@ -46,10 +46,10 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
-    """Return whether a machine counts as Ready if its status was already stale when this pod first saw it.
+    """Return whether to treat a machine as Ready when this pod has only ever seen a stale status for it.
 
-    It counts as Ready if the stale status says so, or if an earlier pod of the run last saw it available. What the
-    earlier pod saw is ignored while the workload cluster is unreachable, because rule G4 handles that case.
+    The result is True if the stale status is Ready. It is also True if an earlier pod of the run last saw the machine
+    available, except while the workload cluster is unreachable. Such an outage is handled separately, by rule G4.
     """
     remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
     return machine.ready is Ready.TRUE or remembered
@@ -58,7 +58,7 @@ def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
 def counts_as_available(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is available, using its last known state if its status is stale.
 
-    Use this only to count the missing or unavailable replicas against the budget (rule G5).
+    This is meant only for rule G5, which fails a run if too many replicas are missing or unavailable.
     """
     return counts_as_ready(machine, poll) and may_serve(machine)
 
@@ -66,8 +66,8 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
 def explained_by_outage(machine: Machine, memory: RunState) -> bool:
     """Return whether the machine appears not Ready only because the workload cluster is unreachable (rule G4).
 
-    The only purpose is to keep such a machine from counting against the unavailability budget (rules G2 and G5). The
-    result is False once the machine's status is up to date. It is also False for a machine that was created after the
+    This is used only to keep such a machine from counting against the unavailability budget (rules G2 and G5). It no
+    longer applies once the machine reports a current status. It never applies to a machine that was created after the
     cluster was last seen reachable.
     """
     if memory.outage_since is None or not may_serve(machine):
@@ -80,11 +80,11 @@ def explained_by_outage(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_handed_over(machine: Machine, memory: RunState) -> bool:
-    """Return whether this is a new control-plane machine that was still starting when the workload cluster became
-    unreachable.
+    """Return whether this new control-plane machine was still starting when the workload cluster became unreachable,
+    and its status has not been updated since.
 
-    Its status must not have been updated since. This applies only to the one new machine that may be not Ready while
-    the next old machine is being deleted (rule G3).
+    Rule G3 lets one new machine be not Ready while the next old machine is being deleted. The result is False for every
+    other machine.
     """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
@@ -95,9 +95,10 @@ def _was_handed_over(machine: Machine, memory: RunState) -> bool:
 
 
 def counts_as_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is not Ready, unless an outage of the workload cluster's API explains that status.
+    """Return whether the machine counts as down when deciding to fail a run or to refuse a new one.
 
-    The rules that fail a run or refuse to start one use this test.
+    A machine counts as down if it is not Ready, unless that status can be explained by an outage of the workload
+    cluster's API.
     """
     return not counts_as_ready(machine, poll) and not explained_by_outage(machine, poll.memory)
 
@@ -114,11 +115,10 @@ def _was_available(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_starting(machine: Machine, memory: RunState) -> bool:
-    """Return whether this new machine was still starting when a workload API outage began. True only while that outage
-    is ending.
+    """Return whether this new machine was still starting when a workload API outage began.
 
-    The machine may have become Ready during the outage, although its status does not show that yet. If so, Cluster API
-    may already be replacing the next machine.
+    This can be True only just after the API has become reachable again. The machine may have become Ready during the
+    outage, although its status does not show that yet. Cluster API may then already be replacing the next machine.
     """
     way = memory.milestones.get(machine.uid)
     known = memory.good_at is not None and machine.created_at <= memory.good_at
@@ -179,8 +179,8 @@ def note_seen(poll: Poll) -> RunState:
 def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
     """Yield each machine's UID and last known Ready value.
 
-    If a machine's status stops being updated although the cluster is reachable, the machine eventually counts as not
-    Ready. A later outage does not change that.
+    A machine eventually counts as not Ready if its status stops being updated while the workload cluster is reachable.
+    It still counts as not Ready if the cluster becomes unreachable afterwards.
     """
     memory = poll.memory
     for machine in machines:

@@ -18,17 +18,18 @@ class Sustained:
     name: str
     """The name of this condition. The run state uses it as the key when it records how long the condition has held."""
     seen: Callable[[Poll], Iterator[str]]
-    """A function that tests the tracked condition, such as "the rollout is complete", at one poll.
+    """A function that tests a condition, such as "the rollout is complete", at one poll.
 
-    It yields where the condition is true: the name of an unavailability budget, `control-plane` or `workers`.
+    It yields the name of each group of machines for which the condition is true. A group is the control plane, the
+    workers, or the machines that share an unavailability budget.
     """
     looks: int
     period: timedelta
     in_every_step: bool = False
-    """Whether both the control-plane step and the workers step poll faster while this condition is true but has not yet
-    lasted long enough to count.
+    """Whether both the `control-plane` step and the `workers` step poll faster to confirm the condition.
 
-    If False, only the step for the affected machines polls faster.
+    A condition needs confirming while it is true but has not yet lasted long enough. If False, only the step that
+    supervises the affected machines polls faster.
     """
 
     def since(self, poll: Poll, of: str, period: timedelta | None = None) -> datetime | None:
@@ -41,10 +42,11 @@ class Sustained:
         return streak.since if streak and streak.lasted(poll.now, self.looks, period or self.period) else None
 
     def is_awaited(self, poll: Poll, scope: Scope) -> bool:
-        """Return whether this condition, such as a budget violation, is true now but not confirmed yet.
+        """Return whether this condition, such as a budget violation, is true now but has not lasted long enough to
+        count.
 
-        It is confirmed once it has lasted for a minimum number of polls and a minimum time. Only the control plane or
-        only the workers are considered, as given by `scope`. If `in_every_step` is set, both are.
+        It must last for a minimum number of polls and a minimum time. `scope` selects where to look for it: in the
+        control plane or among the workers. If `in_every_step` is set, `scope` is ignored and both are examined.
         """
         begun = [of for name, of in poll.memory.sustained if name == self.name and (self.in_every_step or of == scope)]
         return any(self.since(poll, of) is None for of in begun)

@@ -1,8 +1,8 @@
 """Track the overlap in which a new control-plane machine is still starting while the next old one is being deleted.
 
 The provider deletes the next machine once the new one has a Node and an etcd member, without waiting for Ready. So this
-overlap, called a handover, is tolerated for a limited time (rule G3). The two machines are recorded when the overlap is
-first seen, and later commits or reverts do not change that record.
+overlap, called a handover, is tolerated for a limited time (rule G3). The run remembers the two machines when it first
+sees the overlap, so that a later commit or revert does not change which machines are tolerated.
 """
 
 from dataclasses import replace
@@ -16,11 +16,11 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Return the run state, updated if one control-plane machine is still starting while the next is already being
-    deleted.
+    """Record in the run state when one control-plane machine is still starting while the next is already being deleted.
+    Return that state.
 
-    The state records these two machines for as long as that lasts, so that rule G3 can tolerate both being down. Call
-    this after `note_seen`.
+    The two machines stay recorded for as long as this overlap lasts, so that both may be down without violating the
+    budget (rule G3). Call this after `note_seen`.
     """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.memory
@@ -40,10 +40,10 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def _missed(poll: Poll) -> Handover | None:
-    """Infer that, during an outage, the provider began to delete a control-plane machine while a new one was starting.
+    """Return an overlap of a starting and a deleting control-plane machine that the run missed during an outage.
 
-    The run could not observe this overlap. It is assumed if the new machine has a Node and the provider has moved on to
-    the next machine. Return the overlap, or None if there was none.
+    Such an overlap is inferred if the new machine has a Node and the provider has already moved on to the next machine.
+    Return None if there was no overlap.
     """
     machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
@@ -82,10 +82,11 @@ def ends_in(handover: Handover, poll: Poll) -> timedelta:
 
 
 def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
-    """Return the control-plane machine that is deleting and the one that is down (possibly still starting), or None
-    unless there is exactly one of each.
+    """Return two control-plane machines: the one that is being deleted, and another that is down, for example because
+    it is starting.
 
-    A machine that only appears down because the workload cluster is unreachable (rule G4) does not count.
+    Return None unless there is exactly one of each. A machine does not count as down if it only appears so because the
+    workload cluster is unreachable (rule G4).
     """
     control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     deleting = [m for m in control_plane if m.deleting_since is not None]
@@ -94,13 +95,13 @@ def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
 
 
 def _may_begin(starting: Machine, poll: Poll) -> bool:
-    """Return whether this not-Ready control-plane machine is new and still starting. Rule G3 lets it overlap with a
-    deletion.
+    """Return whether this not-Ready control-plane machine is new and still starting.
 
-    New means created recently or during this run. An older machine may have been Ready before and then failed.
+    If so, rule G3 allows another machine to be deleted at the same time. New means created recently or during this run,
+    because an older machine may have been Ready and then failed.
 
-    The machine must also match the current spec. Only the newest machine need not, because a commit may have changed
-    the spec since it was created.
+    An outdated machine qualifies only if it is the newest one, since a commit may have changed the spec after its
+    creation.
     """
     living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)

@@ -51,11 +51,10 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
 
 
 def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
-    """Return a function that tests whether a step in a machine's lifecycle, such as getting a Node, counts as rollout
-    progress.
+    """Return a function that tests whether an event, such as a machine getting its Node, counts as rollout progress.
 
-    It does not count if the same replica is being replaced over and over, or if an autoscaler is adding the machine to
-    another pool. If these counted, a stalled rollout would never time out.
+    Two cases do not count: the same replica is being replaced over and over, or the machine is being added to another
+    pool, such as by an autoscaler. If they counted, a stalled rollout would never time out.
     """
     pools = poll.snapshot.pools_of(scope)
     losses = {pool.name: lost(poll, pool) for pool in pools}
@@ -68,10 +67,9 @@ def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
     """Describe the lifecycle stages, such as Ready, that the control-plane or worker machines reached since the last
     poll.
 
-    Empty if there are none. Each stage is reported once, even if the machine flaps.
-
-    The stages of Ready machines are not saved across a pod restart. So the first poll after a restart skips a Ready
-    machine with no saved stage, because it may have been Ready already.
+    Empty if there are none. Each stage is reported once, even if the machine flaps. A restarted pod does not know which
+    machines were already Ready. So its first poll does not report a Ready machine unless an earlier stage was saved for
+    it.
     """
     before, resumed = poll.memory.milestones, poll.memory.looked_at is None
     if after == before:

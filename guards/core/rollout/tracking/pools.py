@@ -10,10 +10,10 @@ from guards.parameters import Scope
 
 
 def pin(pool: Pool) -> Pin:
-    """Return a record of the pool's properties that must not change during a run: its generation, replicas and
-    strategy.
+    """Return a record of the pool's generation, replicas and strategy, which must not change during a run.
 
-    The record's other fields keep their defaults, which assume that the pool is rolling out and is not scaling up.
+    The record starts with the defaults for `idle` and `unfilled`: the pool is assumed to be rolling out, and not
+    scaling up.
     """
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
 
@@ -35,19 +35,19 @@ def is_bystander(poll: Poll, known: Pin) -> bool:
 
 
 def filled(known: Pin) -> int:
-    """Return the pool's replica count without the part of a scale-up that is still unfinished.
+    """Return the pool's replica count, without the replicas that a scale-up added and that have not had a Ready machine
+    yet.
 
-    For example, after scaling from 3 to 5 the result is 3. It grows by one when an added replica first has a Ready
-    machine.
+    For example, right after scaling from 3 to 5 the result is 3. It becomes 4 when the first added machine is Ready.
     """
     return known.replicas - known.unfilled
 
 
 def note_pins(poll: Poll) -> RunState:
-    """Return the run state with each pool's generation, replicas and strategy recorded.
+    """Return the run state with each pool's generation, replicas and strategy recorded as they were when first seen.
 
-    The values are recorded when a pool is first seen. Later polls update the record, for example with how many replicas
-    have had a Ready machine. Call this after `note_milestones`, which records whether each machine has been Ready.
+    Later polls add details to a pool's entry, such as how many of its replicas have had a Ready machine. Call this
+    after `note_milestones`, which records whether each machine has been Ready.
     """
     known = poll.memory.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
@@ -64,8 +64,8 @@ def note_pins(poll: Poll) -> RunState:
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
     """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
-    If the pool has fewer machines than replicas, it may be scaling up or in the middle of a replacement. Both look the
-    same at first. The run assumes a scale-up only if it was not started to roll out this pool.
+    Missing machines can mean either a scale-up or a replacement in progress, and the two look the same at first. If the
+    run was started to roll out this pool, it assumes a replacement.
     """
     first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")

@@ -7,10 +7,9 @@ from guards.core.poll import Poll
 from guards.core.run_state import Attempts, Milestone, Rank, RunState
 
 RETRIES = 1
-"""How many new machines in a row a pool may lose, for example because someone deletes them, while still making
-progress.
+"""How many new machines in a row may fail or be deleted before the pool is considered stuck in a replacement loop.
 
-If it loses more, it is considered stuck in a loop, and creating another machine does not count as progress.
+Beyond this number, creating another machine no longer counts as rollout progress.
 """
 
 
@@ -33,11 +32,10 @@ def lost(poll: Poll, pool: Pool) -> int:
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether so many new machines have failed in a row that another machine's startup no longer counts as
-    progress.
+    """Return whether so many new machines have failed in a row that the next one's startup does not count as progress.
 
-    `milestone` is the lifecycle stage that this machine has reached, such as having a Node. RETRIES failed machines are
-    tolerated, or one more if that stage is Ready.
+    `milestone` is how far that machine has come, such as having a Node. The limit is RETRIES failed machines, or one
+    more if the machine has become Ready.
     """
     return lost_machines > RETRIES + (milestone.rank is Rank.READY)
 

@@ -60,12 +60,11 @@ def _last_progress(poll: Poll, scope: Scope) -> Progress:
 
 
 def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the scopes (control plane, workers) whose progress the rollout of `scope` depends on, including `scope`
-    itself.
+    """Return the parts of the cluster (control plane, workers) that the rollout of `scope` may have to wait for.
 
-    Workers always depend on the control plane. The control plane depends on workers only in enforce mode, and only if
-    they share an unavailability budget or a worker is still being replaced. The result may include a scope that this
-    run does not roll out.
+    The result always includes `scope` itself, and may include a part that this run does not roll out. Workers always
+    wait for the control plane. In enforce mode, the control plane also waits for the workers if the two share an
+    unavailability budget, or if a worker is still being replaced.
     """
     shared = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
     replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(poll))

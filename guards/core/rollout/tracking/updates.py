@@ -1,4 +1,6 @@
-"""In-place updates during a run: their progress, their count, and what operators need to know about them."""
+"""Track the progress of in-place machine updates during a run, count them, and produce warnings about them for
+operators.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -16,10 +18,9 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 TRANSITIONS = 4
-"""How many starts and ends of in-place updates may restart the progress timeout while a pool gets no closer to
-completion.
+"""The maximum number of times that the start or end of an in-place update restarts the progress timeout.
 
-Four of them make two full updates. Any further ones do not count as progress.
+The limit applies while a pool gets no closer to completion. Four starts and ends make two full updates.
 """
 
 
@@ -50,10 +51,10 @@ def note_updates(poll: Poll) -> RunState:
 
 
 def update_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each machine whose in-place update needs reporting.
+    """Yield a finding for each machine that has a problem or delay with its in-place update.
 
-    Either the update failed, or the machine is still settling after it, or Cluster API skips the machine because it has
-    no Node.
+    There are three cases. The update failed. The update finished, but the machine is not yet stable on its new version.
+    Or the machine has no Node, so Cluster API does not update it.
     """
     for pool in poll.pools:
         for machine in living(poll.snapshot.machines_in(pool)):

@@ -24,11 +24,11 @@ class AnnotationGate:
     """
 
     releases: tuple[Release, Release]
-    """The range of provider releases that this kind of gate is known to work with. It includes the first release and
-    excludes the second.
+    """The range of provider releases whose Machine removals the admission policy is known to block. It includes the
+    first release and excludes the second.
 
-    These releases begin every removal by setting the `etcd-leaving` annotation on the Machine, which is the write that
-    the gate rejects.
+    These releases begin every removal by setting the `etcd-leaving` annotation on the Machine. The policy rejects that
+    write.
     """
 
 
@@ -213,9 +213,10 @@ class Adapter(ABC):
 
     @property
     def template(self) -> Kind:
-        """Return the template kind from which a ClusterClass creates the control plane.
+        """Return the template kind from which a ClusterClass creates the control plane, such as
+        KubeadmControlPlaneTemplate.
 
-        The control plane's field paths also apply under that kind's `spec.template`.
+        Such a template has the control plane's fields nested under `spec.template`.
         """
         name = f"{self.kind.name}Template"
         return Kind(name, self.kind.group, pluralized(name), self.kind.versions)

@@ -131,9 +131,9 @@ def _in_fullest_domain(eligible: list[Member], members: Collection[Member], doma
     """Return the oldest eligible machine in the failure domain from which KubeadmControlPlane (KCP) removes a machine
     next.
 
-    If several domains tie, choose the one listed last. KCP itself breaks a tie by Go's random map order at each
-    reconcile, and picks the last domain most often. If it picks another domain, it retries, and so reaches the
-    permitted machine after a few attempts.
+    If several domains tie, choose the one listed last. KCP breaks a tie at random (by Go's map order), but picks the
+    last domain most often. It picks again at each reconcile, so it reaches the machine that has the permit after a few
+    attempts.
     """
     if outside := [each for each in eligible if each.failure_domain not in domains]:
         return outside[0]

@@ -10,10 +10,11 @@ T = TypeVar("T")
 
 
 def first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
-    """Try `request` with each adapter, and return the result for the first API version that the cluster serves.
+    """Call `request` for each API version of a control-plane kind in turn, and return the first result. Each adapter
+    represents one version.
 
-    Raises NotServed if it serves none. Looking up the API group's versions would not be enough: another provider may
-    serve the same version without this kind.
+    Versions that the cluster does not serve are skipped. Raises NotServed if it serves none. API discovery for the
+    group cannot answer this: providers share the group, so it may list a version in which this kind does not exist.
     """
     errors = []
     for adapter in adapters:

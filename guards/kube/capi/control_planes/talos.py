@@ -85,11 +85,11 @@ def _differences(member: Member, wanted: State) -> Iterator[str]:
 
 
 def _empty_fields(control_plane: ControlPlane) -> str:
-    """Return the config fields that are empty in the control plane but absent in a machine's TalosConfig, or the
-    reverse.
+    """Return the config fields that are empty in the control plane but absent in a machine's TalosConfig, or vice
+    versa.
 
-    An example is `controlPlaneConfig.configPatches: []`. The Talos provider treats such a mismatch as a change,
-    although this tool does not.
+    For example, one has `configPatches: []` and the other omits the key. The Talos provider treats that as a config
+    change, while this tool treats the two as equal.
     """
     found: set[str] = set()
     wanted = control_plane.state.config

@@ -40,11 +40,11 @@ This must exceed 30 minutes, because a recurring Event is rewritten only that of
 
 @dataclass(frozen=True, kw_only=True)
 class TalosCommunity(Talos):
-    """The adapter for the community Talos provider.
+    """The adapter for the community Talos control-plane provider.
 
-    It checks that each Machine has the pre-terminate hook in which the provider removes the Machine's etcd member.
-    Provider versions before v0.9 do not always set that hook. The member then leaves etcd before the Machine is
-    deleted.
+    It checks that each Machine has the provider's pre-terminate hook, which removes the etcd member. Provider versions
+    before v0.9 do not always set that hook. Without it, they remove the etcd member before they delete the Machine, so
+    the gate cannot block the removal.
     """
 
     @property
@@ -110,9 +110,11 @@ def _stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage |
 
 
 def _why_not_served(member: Member, control_plane: ControlPlane) -> str:
-    """Return why the provider is not yet running this deleting Machine's pre-terminate hook, or "" if it is running it.
+    """Return why this deleting Machine must wait before the provider runs its pre-terminate hook. Empty if it need not
+    wait.
 
-    The provider handles one deletion at a time, oldest first. It handles none while a deleting Machine lacks the hook.
+    The provider handles one deletion at a time, oldest first. If any deleting Machine lacks the hook, the provider
+    waits until that Machine is gone.
     """
     if control_plane.paused:
         return f"{control_plane.paused} is paused"
