@@ -61,6 +61,15 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     )
 
 
+@pytest.mark.parametrize("after", [{"lab/all.yaml": POOLS}, pointed("workers")], ids=["same", "renamed"])
+def test_new_bootstrap_template_does_not_make_an_external_machine_template_count_as_missing(
+    after: Manifests, tmp_path: Path
+) -> None:
+    renamed = {"lab/all.yaml": after["lab/all.yaml"].replace("homelab-v1", "homelab-v2")}
+    found = of_files(compare(tmp_path, OUTSIDE, renamed))
+    assert {each.rule for each in found.insights} == {"reference", "parallel-deployments"}
+
+
 def test_plan_reports_a_missing_template_as_not_checked_if_a_remote_kustomize_base_may_provide_it(
     tmp_path: Path,
 ) -> None:

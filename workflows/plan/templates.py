@@ -2,7 +2,7 @@
 apply.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from guards.core.wording import few
@@ -45,16 +45,30 @@ def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> 
     earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
     for applier, item in (each for each in after.judged if has_machines(each[1])):
         place, old = place_of(after, (applier, item)), earlier.get((id(applier), id(item)))
-        former = {str(each): _owners(before, old[0], each) for each in _templates(before, old)} if old else {}
+        previous = {str(each): each for each in _templates(before, old)} if old else {}
+        former = {name: _owners(before, old[0], each) for name, each in previous.items()} if old else {}
         current = {str(each): each for each in _templates(after, (applier, item))}
         for name, reference in current.items():
             is_new = bool(former.get(name, True))
             if not _owners(after, applier, reference) and (is_new or place in rolling):
-                replaced = [owners for key, owners in former.items() if key == name or key not in current]
+                replaced = [former[key] for key in _predecessors(reference, previous, current)]
                 found = _finding(after, reference, is_evident=_is_evident(after, applier, reference, replaced))
                 if is_waived(names_in(after, place, "waive"), RULE, reference.name):
                     found = replace(found, level=Level.WARNING, text=f"waived: {found.text}")
                 yield Missing(place, reference, found, is_new)
+
+
+def _predecessors(
+    reference: Reference, previous: Mapping[str, Reference], current: Mapping[str, Reference]
+) -> list[str]:
+    """Return the keys of the previous references whose place `reference` may have taken.
+
+    A bootstrap template does not replace an infrastructure template, and the two may be kept in different repositories.
+    """
+    if str(reference) in previous:
+        return [str(reference)]
+    other_groups = {each.group for each in current.values()} - {reference.group}
+    return [key for key, each in previous.items() if key not in current and each.group not in other_groups]
 
 
 def _templates(tree: Tree, applied: Applied) -> list[Reference]:
