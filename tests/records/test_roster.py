@@ -133,7 +133,7 @@ def created(name: str, seconds: float) -> Machine:
         pytest.param([hostless("w-1", deleting_since=NOON), OLD_2], {}, vacancies(2), id="departing without a host"),
         pytest.param([hostless("w-1"), OLD_2, OLD_3], {}, vacancies(1), id="successor without a host"),
         pytest.param([created("w-1", 969), OLD_2, OLD_3], {}, [successor()], id="successor"),
-        pytest.param([created("w-1", 970), OLD_2, OLD_3], {}, [], id="created with the pool"),
+        pytest.param([created("w-1", 970), OLD_2, OLD_3], {}, [successor()], id="same age after a move"),
         pytest.param([created("w-1", 10), created("w-3", 20), OLD_2], {}, [successor()], id="only the newest"),
         pytest.param(
             [created("w-1", 10), failed("w-3", 5, created_at=ago(20)), OLD_2],
@@ -188,4 +188,13 @@ def test_new_worker_is_assumed_to_be_a_replacement_if_a_pool_that_rolls_out_late
 
 
 def test_missing_control_plane_machine_gets_a_replacement_record_with_a_placeholder_name() -> None:
-    assert [each.name for each in inferred_in(make_poll(old("cp-2"), CP_3), CP_KEY)] == ["control-plane-replica-1"]
+    assert [each.name for each in inferred_in(make_poll(old("cp-2"), old("cp-3")), CP_KEY)] == [
+        "control-plane-replica-1"
+    ]
+
+
+@pytest.mark.parametrize(("age", "expected"), [(969, [successor("cp-1")]), (970, [])])
+def test_machine_of_an_up_to_date_pool_counts_as_new_only_if_it_is_30_s_younger_than_an_outdated_one(
+    age: int, expected: list[Replacement]
+) -> None:
+    assert inferred_in(make_poll(created("cp-1", age), CP_2, CP_3, OLD_2), CP_KEY) == expected
