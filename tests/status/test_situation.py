@@ -1,10 +1,12 @@
 """The CLI's view of a cluster: which parameters it applies, and which state it takes from a run."""
 
 import io
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
+from guards.core.lease_state import Pace
 from guards.core.rollout.rules.budget import violations
 from guards.kube.access import WORKFLOW
 from guards.kube.capi.observe import Observer
@@ -15,6 +17,7 @@ from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.status.world import RUN, parameters, put, reader, run, supervised, world
 from workflows.live.document import document
+from workflows.live.insights import insights
 from workflows.live.run import read_run
 from workflows.live.situation import Reader
 from workflows.status.explain import explanation
@@ -107,3 +110,16 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
     paragraph, commands = explanation(reader(simulation).poll())
     assert paragraph.partition(". ")[0].endswith("homelab [G4]")
     assert commands == ("kubectl -n default describe cluster homelab",)
+
+
+def test_old_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_start() -> None:
+    simulation = world("healthy")
+    faults.power_loss(simulation, f"{WORKERS}-3")
+    simulation.advance(600)
+    now = reader(simulation).poll()
+    pace = Pace(turn=timedelta(minutes=2), starting=timedelta(minutes=1), machines=3)
+    paces = {str(pool): pace for pool in now.poll.pools}
+    found = insights(replace(now, ledger=replace(now.ledger, paces=paces)))
+    assert [each.what.partition(":")[0] for each in found if each.machine == f"{WORKERS}-3"] == [
+        f"{WORKERS}-3 is not Ready"
+    ]

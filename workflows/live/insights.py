@@ -92,13 +92,15 @@ def _stuck(now: Situation) -> Iterator[Insight]:
 
 def _late(now: Situation, machine: Machine, late: Delay, usual: timedelta | None) -> Insight:
     compared = f", usually {format_duration(usual)}" if usual else ""
+    failed = late is Delay.SLOW and machine.outdated and phase(machine) is Phase.NOT_READY  # it is not starting
+    state = str(phase(machine)) if failed else f"{late} ({phase(machine)}{compared})"
     why = waits_for(machine)
     still = f"It has made no progress for {format_duration(now.poll.parameters.stuck_after)}. "
     namespace = now.poll.snapshot.cluster.namespace
     return Insight(
         level=Level.WARNING,
         machine=machine.name,
-        what=f"{machine.name} is {late} ({phase(machine)}{compared})" + (f": {why}" if why else ""),
+        what=f"{machine.name} is {state}" + (f": {why}" if why else ""),
         since=since(machine),
         impact=f"{still if late is Delay.STALLED else ''}The remaining machines are waiting for it.",
         commands=(f"kubectl -n {namespace} describe machine {machine.name}",),

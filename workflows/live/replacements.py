@@ -80,7 +80,7 @@ def left_open(now: Situation) -> Iterator[Insight]:
     for record in (each for each in replacements_of(now) if each.departed_at and now.live is None):
         stored, close = _as_stored(poll, record), close_commands(poll, record)
         if now.mode.from_template and not is_guarded(poll, record.pool):
-            impact = "No run is active. Without a soak time or a check, it needs none to close."
+            impact = "No run is active. The pool has no soak time or check, so no run is needed to finish this."
             yield Insight(level=Level.INFO, rule="replacement", what=describe(record), impact=impact)
             continue
         impact = "No run is active; the next one closes it."
