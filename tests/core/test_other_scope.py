@@ -2,6 +2,8 @@
 holds the cluster's mutex.
 """
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.poll import Poll
@@ -42,9 +44,10 @@ def test_control_plane_run_alerts_at_once_if_too_many_workers_are_down_but_finis
     assert (step.last.exit, rules(step.last)) == (Exit.REFUSED, {"G2"})
 
 
-@pytest.mark.parametrize(("enforce", "third"), [("true", old("w-3")), ("false", machine("w-3"))], ids=["held", "idle"])
+@pytest.mark.parametrize(("enforce", "outdated"), [("true", ("version",)), ("false", ())], ids=["held", "idle"])
 def test_control_plane_only_run_succeeds_although_workers_are_down_outside_a_rollout(
-    enforce: str, third: object
+    enforce: str, outdated: tuple[str, ...]
 ) -> None:
-    polls = [snapshot(down("w-1"), down("w-2"), third, at=after(second)) for second in (0, 20, 40)]
+    workers = [replace(each, outdated=outdated) for each in (down("w-1"), down("w-2"), machine("w-3"))]
+    polls = [snapshot(*workers, at=after(second)) for second in (0, 20, 40)]
     assert last(polls, parameters(scope="control-plane", enforce=enforce), CP).exit is Exit.DONE
