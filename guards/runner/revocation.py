@@ -64,9 +64,7 @@ def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, mes
             if not gate.missing and (_granted_by(gate, parameters) or fence.is_ours() or _inherits(fence, gate)):
                 if last and gate.records.roster and gate.records == gate_of(last.snapshot).records:
                     gate = replace(gate, records=records(last))
-                permits = revoked(gate.permits, clock.now() + clock.server_ahead())
-                closed = replace(gate, permits=permits, current_sets={}, run=run_name(parameters), message=message)
-                write_gate(cluster, closed)
+                write_gate(cluster, replace(_closed(gate, clock), run=run_name(parameters), message=message))
                 if last is None:
                     try_attention(cluster, parameters, None)
         except (KubeError, Unreadable, Withheld) as error:
@@ -85,11 +83,14 @@ def try_revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters)
     try:
         gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
         if _granted_by(gate, parameters):
-            permits = revoked(gate.permits, clock.now() + clock.server_ahead())
-            write_gate(cluster, replace(gate, permits=permits, current_sets={}))
+            write_gate(cluster, _closed(gate, clock))
     except KubeError:
         return False
     return True
+
+
+def _closed(gate: Gate, clock: Clock) -> Gate:
+    return replace(gate, permits=revoked(gate.permits, clock.now() + clock.server_ahead()), current_sets={})
 
 
 def _is_open(gate: Gate) -> bool:

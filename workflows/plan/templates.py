@@ -36,6 +36,14 @@ class Missing:
     """True if the previewed commits caused the problem, by adding the reference or removing the template."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Used:
+    """A template that a pool refers to: its API group, and the Applications or Kustomizations that deploy it."""
+
+    group: str
+    owners: list[Applier]
+
+
 def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> Iterator[Missing]:
     """Yield the templates that a pool refers to but that are missing from the repository after the planned change.
 
@@ -45,30 +53,31 @@ def missing_templates(after: Tree, before: Tree, rolling: Collection[Place]) -> 
     earlier = {(id(applier), id(item)): old for (applier, item), old in both(after, before)}
     for applier, item in (each for each in after.judged if has_machines(each[1])):
         place, old = place_of(after, (applier, item)), earlier.get((id(applier), id(item)))
-        previous = {str(each): each for each in _templates(before, old)} if old else {}
-        former = {name: _owners(before, old[0], each) for name, each in previous.items()} if old else {}
+        previous = _used_templates(before, old) if old else {}
         current = {str(each): each for each in _templates(after, (applier, item))}
         for name, reference in current.items():
-            is_new = bool(former.get(name, True))
+            is_new = name not in previous or bool(previous[name].owners)
             if not _owners(after, applier, reference) and (is_new or place in rolling):
-                replaced = [former[key] for key in _predecessors(reference, previous, current)]
+                replaced = [each.owners for each in _predecessors(reference, previous, current)]
                 found = _finding(after, reference, is_evident=_is_evident(after, applier, reference, replaced))
                 if is_waived(names_in(after, place, "waive"), RULE, reference.name):
                     found = replace(found, level=Level.WARNING, text=f"waived: {found.text}")
                 yield Missing(place, reference, found, is_new)
 
 
-def _predecessors(
-    reference: Reference, previous: Mapping[str, Reference], current: Mapping[str, Reference]
-) -> list[str]:
-    """Return the keys of the previous references whose place `reference` may have taken.
+def _used_templates(tree: Tree, applied: Applied) -> dict[str, _Used]:
+    return {str(each): _Used(each.group, _owners(tree, applied[0], each)) for each in _templates(tree, applied)}
+
+
+def _predecessors(reference: Reference, previous: Mapping[str, _Used], current: Mapping[str, Reference]) -> list[_Used]:
+    """Return the previous templates whose place `reference` may have taken.
 
     A bootstrap template does not replace an infrastructure template, and the two may be kept in different repositories.
     """
     if str(reference) in previous:
-        return [str(reference)]
+        return [previous[str(reference)]]
     other_groups = {each.group for each in current.values()} - {reference.group}
-    return [key for key, each in previous.items() if key not in current and each.group not in other_groups]
+    return [each for key, each in previous.items() if key not in current and each.group not in other_groups]
 
 
 def _templates(tree: Tree, applied: Applied) -> list[Reference]:
