@@ -46,6 +46,16 @@ def test_a_command_without_a_config_file_suggests_init(command: str) -> None:
     assert (result.exit_code, "Next: capi-rollout init" in result.stderr) == (2, True)
 
 
+def test_init_without_a_kubeconfig_suggests_an_offline_command_that_works(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
+    result = cli("init")
+    assert (result.exit_code, "set KUBECONFIG" in result.stderr) == (2, True)
+    assert cli(result.stderr.rpartition("capi-rollout ")[2]).exit_code == 0
+    assert SITE.exists()
+
+
 def test_init_writes_the_json_schema_file_that_the_generated_config_refers_to() -> None:
     Path("site").mkdir()
     assert cli(f"{INIT} --site site/lab.yaml").exit_code == 0

@@ -29,11 +29,12 @@ if TYPE_CHECKING:
     from workflows.site import Image
 
 EXAMPLE_IMAGE = f"registry.example.org/capi-rollout/guards:{__version__}"
+OFFLINE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine"
 EXAMPLES = f"""\b
 examples:
   capi-rollout init --image {EXAMPLE_IMAGE} --install-crd
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
-  capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine      offline"""
+  {OFFLINE}      offline"""
 
 
 @reported
@@ -80,7 +81,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         bundle = False
         _write(site, text.site(runs, chosen, step_image, bundle=bundle))
     else:
-        with management_cluster(kubeconfig, context) as client:
+        with management_cluster(kubeconfig, context, OFFLINE) as client:
             controllers = found.deployments(client)
             chosen = _select(list(found.clusters(client, controllers)), cluster)
             runs = found.runs(client, controllers, namespace)

@@ -170,15 +170,18 @@ def _site(path: Path | None) -> "Site | None":
 
 
 @contextmanager
-def management_cluster(kubeconfig: str | None, context: str | None) -> "Iterator[Client]":
-    """Yield a client for the management cluster. Print its context and server before the first request."""
+def management_cluster(kubeconfig: str | None, context: str | None, offline: str = "") -> "Iterator[Client]":
+    """Yield a client for the management cluster. Print its context and server before the first request.
+
+    `offline` is a command to suggest if there is no usable kubeconfig.
+    """
     from guards.kube.api.client import Client
     from guards.kube.api.connect import connect
 
     try:
         connection = connect(kubeconfig, context)
     except NotConfigured as error:
-        raise Problem(Exit.USAGE, str(error)) from error
+        raise Problem(Exit.USAGE, f"{error}. Without a cluster: {offline}" if offline else str(error)) from error
     say(f"context {connection.context}  {connection.server}", bold=True)
     client = Client(connection)
     try:
