@@ -49,6 +49,15 @@ def test_rehearse_takes_pool_sizes_from_config_file(run: Run) -> None:
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize(("flags", "noted"), [("--only one --log", True), ("--only one", False)])
+def test_log_of_a_users_cluster_comes_with_a_note_about_what_is_not_simulated(
+    run: Run, snapshot: Path, flags: str, noted: bool
+) -> None:
+    result = run("rehearse", "--snapshot", str(snapshot), *flags.split())
+    assert ("no wait for storage" in result.stdout, "are not simulated" in result.stderr) == (noted, noted)
+
+
+@pytest.mark.thorough
 def test_rehearse_uses_run_parameters_from_config_unless_flags_override_them(run: Run, folder: Path) -> None:
     site = folder / "rollout.yaml"
     site.write_text(site.read_text() + "\nparameters:\n  workersTimeout: 20m\n  requiredConditions: StorageSettled\n")
@@ -110,7 +119,7 @@ def test_rehearse_reports_the_run_parameters_that_it_overrides_to_simulate_a_fau
 @pytest.mark.parametrize(
     ("flags", "said"),
     [
-        ("--fault secnd-failure", "'secnd-failure', did you mean second-failure. Next"),
+        ("--fault secnd-failure", "'secnd-failure', did you mean second-failure. Next: capi-rollout rehearse --help"),
         ("--fault stuck@worker", "prod has no pool 'worker', did you mean workers"),
         ("--fault Q-silent@gpu", "control-plane only"),
         ("--fault stuck@gpu --only cpu", "no machine of gpu"),

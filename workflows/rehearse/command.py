@@ -32,7 +32,10 @@ your own cluster:
   capi-rollout rehearse --snapshot homelab.yaml --fault second-failure@workers
   capi-rollout rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
 
-
+NOT_SIMULATED = (
+    "Checks, preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
+    "even if you have configured them."
+)
 STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
 
 
@@ -139,7 +142,10 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
             raise typer.Exit(_compare(*plays))
         rehearsal = perform(plays[0])
     except ValueError as error:
-        raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: capi-rollout rehearse") from error
+        choices = "capi-rollout rehearse --help" if of_own else "capi-rollout rehearse"
+        raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: {choices}") from error
+    if log and of_own:
+        say(NOT_SIMULATED)
     show(rehearsal, output.value, log=log)
     raise typer.Exit(rehearsal.exit)
 
