@@ -149,6 +149,18 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
 
 
 @pytest.mark.thorough
+def test_explain_suggests_inspecting_the_unavailable_machines_right_after_a_budget_violation(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    _, *down = lab.outdated(FIRST)
+    for name in down:
+        faults.not_ready(lab.person, name)
+    lab.person.advance(20)
+    paragraph, *commands = lab.cli("explain").stdout.splitlines()
+    assert "[G2]" in paragraph
+    assert f"  kubectl -n default describe machine {' '.join(down)}" in commands
+
+
+@pytest.mark.thorough
 def test_cli_suggests_the_gate_open_command_instead_of_a_new_run_if_too_many_machines_are_down(
     lab: Enforced,
 ) -> None:

@@ -130,6 +130,15 @@ def test_status_warns_of_a_long_failing_health_check_and_suggests_overriding_the
     assert lab.cli("explain").stdout.splitlines()[1:] == [f"  {command}"]
 
 
+@pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])
+def test_status_stops_estimating_the_time_left_once_a_failing_check_needs_an_operator(
+    lab: Enforced, minutes: int, estimated: bool
+) -> None:
+    lab.commit(FIRST)
+    supervise(lab, minutes, lambda: lab.person.find("Machine", f"{FIRST}-2") is not None)
+    assert (lab.document("status")["left"] is not None) is estimated
+
+
 def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(lab: Enforced) -> None:
     fail_after_the_last_machine(lab, 240, slot=True)
     lab.person.advance(60)

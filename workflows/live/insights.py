@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from guards.core.gate.findings import findings
 from guards.core.lease_state import open_act
 from guards.core.model import Machine, Pool
-from guards.core.poll import is_paused
+from guards.core.poll import is_available, is_paused
 from guards.core.rollout.messages.deletions import deletion_findings
 from guards.core.rollout.messages.remarks import remarks
 from guards.core.rollout.rules.budget import violations
@@ -61,8 +61,13 @@ def _violation(now: Situation) -> Iterator[Insight]:
             rule=found[0].rule,
             what="; ".join(finding.text for finding in found),
             impact=impact,
-            commands=brake,
+            commands=brake or _describe_unavailable(now),
         )
+
+
+def _describe_unavailable(now: Situation) -> tuple[str, ...]:
+    down = " ".join(machine.name for machine in now.poll.snapshot.machines if not is_available(machine))
+    return (f"kubectl -n {now.poll.snapshot.cluster.namespace} describe machine {down}",) if down else ()
 
 
 def _held_deletions(now: Situation) -> list[Finding]:

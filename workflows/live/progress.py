@@ -10,6 +10,7 @@ from guards.core.gate.versions import waits_for_control_plane
 from guards.core.lease_state import LeaseState, Pace
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import Poll, is_available, is_hidden
+from guards.core.rollout.tracking.attention import overdue
 from guards.core.rollout.tracking.timings import pace
 from guards.parameters import Scope
 from workflows.live.gate import is_gated
@@ -169,8 +170,10 @@ class Left:
 def time_left(poll: Poll, usual: Paces) -> Left | None:
     """Estimate the rollout's remaining time, or return None if nothing is left or the time is unknown.
 
-    Pools roll out in parallel, unless the gate puts them in order.
+    Pools roll out in parallel, unless the gate puts them in order. The time is unknown once a wait needs an operator.
     """
+    if overdue(poll):
+        return None
     found = {pool: _left(poll, usual, pool) for pool in poll.snapshot.pools if _is_unfinished(poll.snapshot, pool)}
     if is_gated(poll.snapshot):
         return _sequential(poll, {pool: found[pool] for pool in pools_in_order(poll) if pool in found})
