@@ -36,6 +36,9 @@ class Api:
         """Return the List object, including the resourceVersion from which a watch can continue."""
         return self._ask("get", kind, namespace=namespace, label_selector=labels)
 
+    def create(self, kind: str, body: Object, namespace: str) -> Object:
+        return self._ask("create", kind, body=body, namespace=namespace)
+
     def patch(self, kind: str, name: str, change: Object, namespace: str, **options: str) -> None:
         merge = "application/merge-patch+json"
         self._ask("patch", kind, name=name, namespace=namespace, body=change, content_type=merge, **options)

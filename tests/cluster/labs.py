@@ -1,6 +1,7 @@
 """Helpers that create workload clusters of in-memory machines and start rollouts in them."""
 
 import fcntl
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -8,7 +9,7 @@ from pathlib import Path
 
 from ci.cluster import lab
 from guards.core.rollout.preflight import SETTLED
-from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
+from tests.cluster.management import SITE, Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.recording import is_ready
 from workflows.site import load
 
@@ -118,3 +119,20 @@ def roll(management: Management, name: str, version: str, *, control_plane: bool
         management.patch("machinedeployments", f"{name}-workers", change)
     if control_plane:
         management.patch("taloscontrolplanes", f"{name}-cp", {"spec": {"version": version}})
+
+
+def roll_and_submit(
+    management: Management, name: str, *flags: str, control_plane: bool = True, workers: bool = True
+) -> Run:
+    """Start a rollout to the next patch version, and create its run right afterwards.
+
+    The Workflow is rendered first. On a busy host the CLI is slow enough for a rollout to get ahead of its run, or for
+    a run that was submitted earlier to find nothing to do.
+    """
+    rendered = management.workflows(
+        "submit", "--site", str(SITE), "--cluster", name, "--dry-run", "client", "-o", "json", *flags
+    )
+    assert rendered.returncode == 0, rendered.stderr
+    roll(management, name, newer(management, name), control_plane=control_plane, workers=workers)
+    created = management.api.create("workflows", json.loads(rendered.stdout), "argo")
+    return Run(management, created["metadata"]["name"])

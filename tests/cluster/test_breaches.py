@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.cluster.labs import newer, roll
+from tests.cluster.labs import roll_and_submit
 from tests.cluster.management import HOOK, LabFailed, Management, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
 from tests.cluster.remediating import CONTROL_PLANE, annotate, born_late, machines, wait_for_word
@@ -29,8 +29,7 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
     """
     with born_late(management, lab, 2) as seen:
         hold(management, lab, "control-plane")
-        run = management.submit(lab, "--scope", "control-plane", "--poll-interval", "10s")
-        roll(management, lab, newer(management, lab), workers=False)
+        run = roll_and_submit(management, lab, "--scope", "control-plane", "--poll-interval", "10s", workers=False)
         run.pod("control-plane")
         wait_for("the end", lambda: release_gone(management, seen) and run.phase != "Running", 420, 1)
         return run.ended(), seen, run.last_log("control-plane")
@@ -113,8 +112,7 @@ def judged_at_once(lines: list[str], offence: str) -> None:
 def no_grace(management: Management, lab: str) -> Breach:
     with born_late(management, lab, 1) as seen:
         hold(management, lab, "control-plane")
-        run = management.submit(lab, "--scope", "control-plane", "--handover-grace", "0s")
-        roll(management, lab, newer(management, lab), workers=False)
+        run = roll_and_submit(management, lab, "--scope", "control-plane", "--handover-grace", "0s", workers=False)
         wait_for(
             "the end", lambda: release_first(management, seen) and run.phase not in ("", "Pending", "Running"), 240
         )
@@ -142,8 +140,7 @@ def late_nodes(management: Management, lab: str) -> Breach:
     """
     with born_late(management, lab, 2):
         hold(management, lab, "control-plane")
-        run = management.submit(lab, "--scope", "control-plane")
-        roll(management, lab, newer(management, lab), workers=False)
+        run = roll_and_submit(management, lab, "--scope", "control-plane", workers=False)
         for word in ("deleting 1", "[G3]"):
             wait_for_word(management, run, "control-plane", word)
             let_go(management, lab)
@@ -176,8 +173,7 @@ def test_run_fails_as_soon_as_two_new_nodes_are_not_ready_at_the_same_time(playe
 def one_worker_deleting(management: Management, lab: str, seen: Recording) -> tuple[Run, str]:
     """Start a worker rollout whose first Machine stays deleting; return the run and the name of another worker."""
     hold(management, lab, "workers")
-    run = management.submit(lab, "--scope", "workers")
-    roll(management, lab, newer(management, lab), control_plane=False)
+    run = roll_and_submit(management, lab, "--scope", "workers", control_plane=False)
     wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
     run.pod("workers")
     others = (one["metadata"] for one in machines(management, lab, "workers"))

@@ -13,7 +13,7 @@ import pytest
 
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
-from tests.cluster.labs import newer, ready, roll
+from tests.cluster.labs import newer, ready, roll, roll_and_submit
 from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
 from tests.cluster.remediating import annotate, born_late, machines, note
@@ -82,8 +82,7 @@ def braked(management: Management, lab: str) -> Braked:
     machines.
     """
     with born_late(management, lab, 2) as seen, armed(management, lab) as watch:
-        management.submit(lab, "--scope", "control-plane")
-        roll(management, lab, newer(management, lab), workers=False)
+        roll_and_submit(management, lab, "--scope", "control-plane", workers=False)
         _, said = watch.communicate(timeout=420)
         for machine in machines(management, lab, "control-plane"):
             annotate(management, machine["metadata"]["name"], node=None)

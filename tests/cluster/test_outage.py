@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 from tests.cluster.disturbed import kill_step
-from tests.cluster.labs import newer, roll
+from tests.cluster.labs import roll_and_submit
 from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, recording
 from tests.cluster.remediating import wait_for_word
@@ -37,8 +37,7 @@ def api_lost(management: Management, lab: str) -> Outage:
     The next attempt has only the state stored in the Lease.
     """
     with recording(management, lab) as seen:
-        run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
-        roll(management, lab, newer(management, lab), control_plane=False)
+        run = roll_and_submit(management, lab, "--scope", "workers", "--poll-interval", "10s", control_plane=False)
         wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
         with out_of_sight(management, lab, ""):
             lost = wait_for_lab("machines that are Unknown", lambda: sum(map(is_lost, seen.machines.values())), 480, 2)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.labs import labs, roll
+from tests.cluster.labs import labs, roll, roll_and_submit
 from tests.cluster.management import HOOK, SITE, Management, Run, wait_for
 
 pytestmark = pytest.mark.cluster("capi")
@@ -87,9 +87,7 @@ def queued(management: Management) -> list[dict]:  # type: ignore[type-arg]
 @pytest.fixture(scope="module")
 def other(management: Management) -> Run:
     """Start a worker rollout and its run on the second test cluster, whose mutex is free."""
-    run = management.submit(OTHER, "--scope", "workers", "--poll-interval", "10s")
-    roll(management, OTHER, "v1.35.1", control_plane=False)
-    return run
+    return roll_and_submit(management, OTHER, "--scope", "workers", "--poll-interval", "10s", control_plane=False)
 
 
 def test_run_does_not_wait_for_the_active_run_of_a_different_cluster(first: Run, second: Run, other: Run) -> None:

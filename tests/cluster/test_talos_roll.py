@@ -9,7 +9,7 @@ import pytest
 
 from guards.core.history import Ended
 from guards.kube.argo.history import history
-from tests.cluster.labs import newer, ready, roll
+from tests.cluster.labs import ready, roll_and_submit
 from tests.cluster.management import Management, Object, Run, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
 from workflows.live.run import read_run
@@ -34,8 +34,7 @@ class Rolled:
 def commit_to_both(management: Management, lab: str) -> Rolled:
     """Run with scope `all` over a commit to both pools, then run again once the cluster has settled."""
     with recording(management, lab) as seen:
-        run = management.submit(lab, "--poll-interval", "10s")
-        roll(management, lab, newer(management, lab))
+        run = roll_and_submit(management, lab, "--poll-interval", "10s")
         run.ended(420)
     log = run.last_log("control-plane")
     ready(management, ("talos", lab))
@@ -130,8 +129,7 @@ def attempts(run: Run) -> list[Object]:
 def pod_deleted(management: Management, lab: str) -> tuple[Run, Recording]:
     """Run a worker rollout, and delete the step's pod while the first worker is being replaced."""
     with recording(management, lab) as seen:
-        run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
-        roll(management, lab, newer(management, lab), control_plane=False)
+        run = roll_and_submit(management, lab, "--scope", "workers", "--poll-interval", "10s", control_plane=False)
         wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
         pod = run.pod("workers")
         # A pod that Argo has not yet seen running is created anew within the same attempt.

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.labs import labs, roll
+from tests.cluster.labs import labs, roll_and_submit
 from tests.cluster.management import Management, Run
 from tests.cluster.recording import Recording, is_ready, recording
 
@@ -29,8 +29,7 @@ def rolled(management: Management, lab: str) -> Rolled:
     """Roll out a new worker version, and return the run, the recorded Machine changes and the initial Machine UIDs."""
     with recording(management, lab) as seen:
         before = set(seen.machines)
-        run = management.submit(lab, "--scope", "workers", "--poll-interval", "10s")
-        roll(management, lab, "v1.35.1", control_plane=False)
+        run = roll_and_submit(management, lab, "--scope", "workers", "--poll-interval", "10s", control_plane=False)
         run.ended(300)
     return run, seen, before
 
