@@ -37,7 +37,7 @@ from guards.kube.fields import text
 from guards.kube.lease.lock import FINISHED, LeaseLock, Unreadable
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.parameters import Parameters, Remediate, Scope
+from guards.parameters import SCOPES, Parameters, Remediate, Scope
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
 from guards.runner.gatekeeper import why_not_live
@@ -251,6 +251,8 @@ def run_step(verb: str, environment: Environment, parameters: Parameters) -> Res
     try:
         result = STEPS[verb](environment, parameters)
     except (KubeError, Unreadable) as error:
+        if verb in SCOPES and parameters.enforce and parameters.workflow_uid:
+            try_revoke(environment.cluster, environment.clock, parameters)
         sentence = " ".join(filter(None, (_LEADS.get(error.exit), str(error))))
         result = Result(error.exit, sentence, Decision.REFUSED if verb == "preflight" else None)
     environment.journal.end(result.seen_at or environment.clock.now(), result)

@@ -5,7 +5,7 @@ active, and this run holds the Lease.
 """
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
@@ -173,7 +173,9 @@ class Gatekeeper:
             return
         # A Machine that was updated in place can get an equal permit again, so the time of the grant counts too.
         before, after = ({(p, p.granted_at) for p in each if p.revoked_at is None} for each in (gate.permits, permits))
-        alone = self.session.fence.confirm()
+        # A revocation must not depend on whether the Lease can be read.
+        with suppress(KubeError) if after < before else nullcontext():
+            alone = self.session.fence.confirm()
         if after - before and not alone:
             raise Withheld("another process of this run has just written the Lease")
         if after - before and self.clock.now() - poll.now > FRESH:

@@ -17,6 +17,7 @@ from guards.parameters import Parameters
 from guards.runner.session import OUTCOME_RETRY, OUTCOME_TIMEOUT
 
 LAST_RESULT = "last result: "
+CONFLICT_TRIES = 3
 
 
 class Withheld(Exception):
@@ -80,13 +81,17 @@ def try_revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters)
 
     The run continues, and grants the permits again after a successful poll.
     """
-    try:
-        gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
-        if _granted_by(gate, parameters):
-            write_gate(cluster, _closed(gate, clock))
-    except KubeError:
-        return False
-    return True
+    for _ in range(CONFLICT_TRIES):
+        try:
+            gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
+            if _granted_by(gate, parameters):
+                write_gate(cluster, _closed(gate, clock))
+        except Conflict:
+            continue
+        except KubeError:
+            break
+        return True
+    return False
 
 
 def _closed(gate: Gate, clock: Clock) -> Gate:

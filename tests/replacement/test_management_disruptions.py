@@ -9,15 +9,16 @@ import pytest
 from guards import __main__ as entry
 from guards import start
 from guards.flags import Command
-from guards.kube.errors import Unreachable
-from guards.simulator import faults, lags
+from guards.kube.errors import Forbidden, Unreachable
+from guards.simulator import faults, lags, permits
 from tests.gate.harness import LEASE
 from tests.hooks.argo import AFTER, Hooked
 from tests.replacement.lab import PATIENT, SOAK, SOAKING, Lab
 
 
 class Disrupted(Lab):
-    stopped_until, failing_kind = -1, ""
+    stopped_until, failing_kind, lease_is_down = -1, "", False
+    failure = Unreachable("HTTP 500: conversion webhook failed: connection refused")
 
     def stop_controllers(self, seconds):
         """Stop the Cluster API controllers, so that all conditions keep their values."""
@@ -37,8 +38,13 @@ class Disrupted(Lab):
 
     def list(self, kind, *rest):
         if kind.name == self.failing_kind:
-            raise Unreachable("HTTP 500: conversion webhook failed: connection refused")
+            raise self.failure
         return super().list(kind, *rest)
+
+    def get(self, kind, *rest, **options):
+        if self.lease_is_down and kind.name == "Lease":
+            raise Unreachable("HTTP 429: too many requests")
+        return super().get(kind, *rest, **options)
 
     def close(self):
         pass
@@ -53,6 +59,26 @@ def test_unused_permit_is_revoked_while_machines_cannot_be_listed():
     lab.on_grant(lab.nudge, "w", delay=100)
     lab.run(240, pollInterval="5s")
     assert (len(lab.grants), lab.removed) == (1, [])
+
+
+def test_failing_check_revokes_the_permit_even_if_the_lease_cannot_be_read():
+    lab = Disrupted("w")
+    lab.stall("w")
+    lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 20)
+    lab.on_grant(setattr, lab, "lease_is_down", True, delay=10)
+    lab.on_grant(lab.nudge, "w", delay=100)
+    lab.run(240, pollInterval="5s")
+    assert (len(lab.grants), lab.removed) == (1, [])
+
+
+def test_step_that_fails_with_http_403_revokes_its_permit_before_the_exit_handler_runs():
+    lab = Disrupted("w")
+    lab.failure = Forbidden("HTTP 403: cannot list machines")
+    lab.stall("w")
+    lab.on_grant(lab.fail_lists, "Machine", 120, delay=10)
+    run = lab.start(pollInterval="5s")
+    exits = [run.step(step).exit for step in ("preflight", "control-plane", "workers")]
+    assert (exits, len(lab.grants), lab.unrevoked) == ([0, 0, 77], 1, [])
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
@@ -74,8 +100,26 @@ def test_sigterm_revokes_only_the_permits_that_the_steps_own_run_granted(step, w
     lab.stall("w")
     run = lab.run(until=lambda: lab.grants)
     assert len(lab.unrevoked) == 1
-    parameters = run.parameters.model_copy(update={"workflow_name": workflow})
+    send_sigterm(lab, step, run.parameters.model_copy(update={"workflow_name": workflow}), monkeypatch)
+    assert len(lab.unrevoked) == left
 
+
+def test_sigterm_revokes_the_permit_even_if_the_first_write_conflicts(monkeypatch):
+    lab = Disrupted("w")
+    lab.stall("w")
+    run = lab.run(until=lambda: lab.grants)
+
+    def write_first(_body, send):
+        lab.around_write = lambda _body, send: send()
+        permits.patch(lab, message="a write that the step had already sent")
+        return send()
+
+    lab.around_write = write_first
+    send_sigterm(lab, "workers", run.parameters, monkeypatch)
+    assert lab.unrevoked == []
+
+
+def send_sigterm(lab, step, parameters, monkeypatch):
     def evicted(_argv, _journal, stop):
         signal.pthread_kill(threading.main_thread().ident, signal.SIGTERM)
         stop.wait()
@@ -90,7 +134,6 @@ def test_sigterm_revokes_only_the_permits_that_the_steps_own_run_granted(step, w
     finally:
         for number, handler in handlers.items():
             signal.signal(number, handler)
-    assert len(lab.unrevoked) == left
 
 
 def test_health_check_blocks_the_rollout_if_a_node_dies_while_the_cluster_api_controllers_are_down():
@@ -145,4 +188,19 @@ def test_briefly_stale_machine_status_does_not_shorten_the_wait_for_a_health_che
     lab.check(lambda: not 50 <= since_hook() < 400, stable_seconds=60)
     lab.following(AFTER, lab.after, 30, change_in_place)
     lab.run(900, until=lambda: len(lab.grants) > 1, **PATIENT)
+    assert lab.grants[1].at - lab.called(AFTER)[0].ended >= 400
+
+
+def test_stable_for_counts_from_the_end_of_the_hook_after_a_scale_down():
+    """The hook starts a rebuild, which the check notices after 50 s, within its `stableFor`."""
+    lab = Hooked(hooks={"": {AFTER: ["purge"]}}, control_planes=5)
+    lab.latency, lab.seconds_of[AFTER] = 2, 100
+    lab.scale("cp", 3)
+    lab.advance(10)
+
+    def since_hook():
+        return lab.seconds - min((call.ended for call in lab.called(AFTER)), default=float("inf"))
+
+    lab.check(lambda: not 50 <= since_hook() < 400, stable_seconds=60)
+    lab.run(1500, until=lambda: len(lab.grants) > 1, **PATIENT | {"pollInterval": "30s"})
     assert lab.grants[1].at - lab.called(AFTER)[0].ended >= 400

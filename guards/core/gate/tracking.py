@@ -152,7 +152,8 @@ def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
 
 def _followed(poll: Poll, group: Group, record: Replacement, successor: Machine | None) -> Replacement:
     if successor is None:
-        return replace(record, available_at=record.gone_at if record.scale_down else None)
+        gone = record.gone_at if record.scale_down else None
+        return replace(record, available_at=gone and max(gone, record.available_at or gone))  # hooks may end later
     if record.was_ready or _may_have_been_ready(poll, record, successor):
         record = replace(record, was_ready=True, node_changed_at=None)
     elif successor.node and not is_hidden(successor):
