@@ -27,7 +27,7 @@ class Exit(IntEnum):
     FORBIDDEN = 77
     """An RBAC permission is missing."""
     CONTRACT = 78
-    """The image is incompatible with the WorkflowTemplate or with the served API versions."""
+    """The step's container image is incompatible with the WorkflowTemplate or with the cluster's API versions."""
     CLI_TIMEOUT = 124
     """The CLI's `--timeout` expired. The run continues."""
     CTRL_C = 130

@@ -43,15 +43,15 @@ _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Paramet
 Model = TypeVar("Model", bound=BaseModel)
 
 DEFAULTS = "defaults"
-"""The key for inherited settings in the YAML of the `siteValues` parameter.
+"""The YAML key for default settings in the `siteValues` parameter.
 
-At the top level, it holds the settings for all clusters. Inside `canary` (soak times and approvals), it holds those for
-all pools.
+A top-level `defaults` applies to all clusters. A `defaults` under `canary` (soak times and approvals) applies to all
+pools.
 """
 ALL_POOLS = "all"
-"""The key that stands in for a pool name when hooks apply to every pool.
+"""The key under which `hooks` lists the hooks that apply to every pool.
 
-It is used under `hooks` in the `siteValues` parameter, which holds the per-cluster settings as YAML.
+`hooks` is a section of the `siteValues` parameter, which holds the per-cluster settings as YAML.
 """
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
@@ -126,10 +126,8 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     """Return the run parameters, with each empty one set to this Cluster's default.
 
-    The defaults come from the config file, and reach the pod in the parameter `siteValues`.
-
-    Argo's own parameter defaults cannot do this job. Argo passes a run's arguments to the entrypoint and exit handler
-    templates even if they are empty, and so overrides those defaults.
+    The defaults come from the config file, and reach the pod in the parameter `siteValues`. They cannot be ordinary
+    Argo template defaults, because Argo overrides those with the run's arguments even if they are empty.
     """
     if not texts.get("siteValues"):
         return texts

@@ -143,8 +143,8 @@ def run_workers(environment: Environment, parameters: Parameters) -> Result:
 def run_wait(environment: Environment, parameters: Parameters) -> Result:
     """Run the `wait` step, which monitors the cluster while the run waits for something such as an approval.
 
-    This step grants no permits. If the rollout may continue afterwards, the step outputs `roll` as its decision. The
-    Workflow then restarts the `control-plane` or `workers` step that asked to wait.
+    This step grants no permits. When the rollout may continue, it outputs the value `roll`, which makes the Workflow
+    restart the `control-plane` or `workers` step.
     """
     if not (parameters.enforce and parameters.workflow_uid):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
@@ -166,7 +166,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
 def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     """Revoke all permits, and output the arguments for the `afterRollout` hooks.
 
-    Only the hooks of pools with at least one machine replacement in this run's Workflow are included.
+    A pool's hooks are left out if this run started no machine replacement in that pool.
     """
     cluster, clock = environment.cluster, environment.clock
     result = result_of_run(cluster, clock, parameters)
@@ -305,11 +305,10 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
 
 
 def _has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
-    """Return whether the run uses a Lease for this Cluster. A Cluster that is not in the config file is monitored
-    without one.
+    """Return whether the run uses a Lease. Only Clusters that are listed in the config file have one.
 
-    For any other Cluster, raise Forbidden if RBAC denies one of `verbs` on its Lease. Call this only once the Cluster
-    is known to exist.
+    Raise Forbidden if the Cluster is listed but RBAC denies one of `verbs` on its Lease. The caller must first check
+    that the Cluster exists.
     """
     missing = poller.reachable(lambda: missing_on_lease(environment.cluster, parameters, verbs))
     unlisted = bool(missing) and poller.reachable(lambda: is_unlisted(environment.cluster, parameters))
@@ -428,9 +427,9 @@ def _may_do(parameters: Parameters, only_watches: str | None) -> str:
 
 
 def _why_it_only_watches(environment: Environment, parameters: Parameters) -> str | None:
-    """Return the reason why remediation (rebooting or deleting stuck machines) is off for this step.
+    """Return why this step may not reboot or delete stuck machines, or None if that is enabled.
 
-    Return None if it is on, although it then still needs a valid Talos credential.
+    This does not check whether the Talos credential is valid.
     """
     if parameters.max_remediations == 0:
         return "maxRemediations is 0"
@@ -454,9 +453,8 @@ def _credential_problem(environment: Environment, parameters: Parameters) -> str
 
 
 def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
-    """Describe the Workflow that was triggered by a newer control-plane generation than this run's.
-
-    Return None if there is no such Workflow, or if it has finished.
+    """Describe the unfinished Workflow that a later control-plane change has triggered, or return None if there is
+    none.
     """
     pools = snapshot.pools_of(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:

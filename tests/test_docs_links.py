@@ -34,12 +34,12 @@ def test_every_docs_link_that_the_tool_prints_leads_to_a_real_page_and_not_to_a_
 
 
 @pytest.mark.parametrize("name", RELEASED_PAGES)
-def test_page_named_by_an_earlier_release_exists(name: str) -> None:
+def test_documentation_pages_that_earlier_releases_refer_to_still_exist(name: str) -> None:
     assert (ROOT / "docs" / name).exists()
 
 
 @pytest.mark.parametrize("stub", STUBS, ids=lambda page: page.name)
-def test_each_redirect_page_in_the_docs_keeps_a_released_path_working_and_links_to_a_current_page(stub: Path) -> None:
+def test_each_redirect_page_in_the_docs_links_to_an_existing_page(stub: Path) -> None:
     (line,) = stub.read_text(encoding="utf-8").splitlines()
     targets = {ROOT / "docs" / name for name in re.findall(r"\]\(([\w-]+\.md)", line)}
     assert stub.name in RELEASED_PAGES

@@ -14,7 +14,7 @@ PAGE = (ROOT / "docs/your-first-upgrade.md").read_text(encoding="utf-8")
 (HOOK,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 
-def test_tutorial_config_exports_its_hook_its_health_checks_and_the_install_folder(tmp_path: Path) -> None:
+def test_export_of_the_tutorials_config_includes_its_hook_health_checks_and_install_folder(tmp_path: Path) -> None:
     (tmp_path / "rollout.yaml").write_text(CONFIG)
     (tmp_path / "hooks").mkdir()
     (tmp_path / "hooks/etcd_snapshot.py").write_text(HOOK)

@@ -102,12 +102,12 @@ def test_export_calls_neither_pre_build_hooks_nor_the_token_callback_set_in_hera
 
 
 @pytest.mark.thorough
-def test_objects_can_be_built_from_several_threads(expected: list[Any]) -> None:
+def test_library_builds_identical_hera_objects_in_concurrent_threads(expected: list[Any]) -> None:
     with ThreadPoolExecutor(3) as pool:
         assert list(pool.map(lambda _: contents(), range(3))) == [expected] * 3
 
 
-def test_returned_hera_template_can_be_extended_and_uses_the_callers_argo_server_host(expected: list[Any]) -> None:
+def test_caller_can_add_a_container_to_the_hera_workflow_template_that_the_library_returns(expected: list[Any]) -> None:
     global_config.host = "https://argo.example"
     with workflows.hera_workflow_template(SITE) as template:
         hera.Container(name="mine", image="busybox")

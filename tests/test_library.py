@@ -76,7 +76,7 @@ def test_export_raises_if_the_only_argument_names_an_unknown_pool(site: Site, tm
         workflows.export(site, tmp_path, check=True, only="nope")
 
 
-def test_arguments_of_the_wrong_type_are_usage_errors(site: Site) -> None:
+def test_submit_and_wait_functions_raise_a_usage_error_for_arguments_of_the_wrong_type(site: Site) -> None:
     for call in (
         lambda: workflows.submit(7),
         lambda: workflows.submit(site, parameters=["scope"]),

@@ -26,7 +26,7 @@ def recorded(*life: Object) -> Recording:
 
 
 @pytest.mark.parametrize("notes", [{}, HUNG], ids=["before its fault", "with its fault"])
-def test_machine_that_ignores_an_injected_hang_is_blamed_on_the_test_cluster_and_not_on_the_product(
+def test_fault_injection_that_had_no_effect_is_reported_as_a_test_cluster_failure(
     notes: dict[str, str],
 ) -> None:
     with pytest.raises(LabFailed, match=r"^the lab did not do its part: new was born with"):
@@ -34,7 +34,7 @@ def test_machine_that_ignores_an_injected_hang_is_blamed_on_the_test_cluster_and
 
 
 @pytest.mark.parametrize("notes", [HUNG | {"reboot-calls": "1"}, {"born": HUNG["born"]}], ids=["reboot", "by hand"])
-def test_hung_machine_that_recovers_by_reboot_or_by_hand_is_not_reported_as_a_fault_of_the_test_setup(
+def test_hung_machine_fixed_by_a_reboot_or_by_hand_is_not_mistaken_for_a_broken_test_cluster(
     notes: dict[str, str],
 ) -> None:
     seen = recorded(machine({}), machine(HUNG), machine(notes, ready=True))
@@ -42,7 +42,7 @@ def test_hung_machine_that_recovers_by_reboot_or_by_hand_is_not_reported_as_a_fa
     assert "new" in seen.first_ready
 
 
-def test_machine_that_should_hang_but_becomes_ready_is_reported_as_a_fault_of_the_test_setup() -> None:
+def test_machine_that_becomes_ready_despite_an_injected_hang_is_reported_as_a_test_setup_fault() -> None:
     assert [is_born_with(machine(notes), {"node": "hung"}) for notes in ({}, HUNG)] == [False, True]
     with pytest.raises(LabFailed, match="born with no fault"):
         is_born_with(machine({}, ready=True), {"node": "hung"})

@@ -59,9 +59,10 @@ CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.cluste
 ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
 CONTROL_PLANE_DONE = "'{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
 STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
-"""The Argo condition for starting the workers: true unless the control-plane step ended the run early.
+"""The Argo `when` condition for rolling out the workers.
 
-That happens, for example, if a newer run supersedes this one while it waits.
+It is false if the control-plane step ended the run early, for example because a newer run superseded this one while it
+waited.
 """
 
 
@@ -196,11 +197,9 @@ def _workflow_template(site: Site) -> WorkflowTemplate:
 def _argument(knob: ParameterSpec, site: Site) -> Parameter:
     """Return one argument of the WorkflowTemplate.
 
-    A required argument has no default. But if an argument has neither `value` nor `valueFrom`, `argo lint` and Argo
-    Server reject the template's `onExit`.
-
-    So a required argument gets a `valueFrom` that names a nonexistent ConfigMap. A value given at submission overrides
-    it. If none is given, the run does not start.
+    A required argument gets a `valueFrom` that names a nonexistent ConfigMap, so the run does not start unless the
+    submitter gives a value. Leaving out both `value` and `valueFrom` would not work: `argo lint` and Argo Server would
+    reject the template's `onExit`.
     """
     value, meaning, choices = default_of(site, knob), knob.help, knob.choices
     if differs(site, knob):

@@ -14,15 +14,14 @@ LONGEST_GAP = timedelta(minutes=5)
 The restart is measured from the old pod's last Lease renewal to the new pod's first poll.
 """
 SHARPEST = timedelta(seconds=30)
-"""The tolerated clock difference between a restarted pod and the previous pod of the run.
+"""The tolerated clock difference between a restarted pod and the run's previous pod.
 
-The new pod may find that the last Lease renewal has a timestamp in the future. If it is more than this far ahead, the
-two clocks are assumed to disagree.
+If the last Lease renewal is further in the future than this, the two clocks are assumed to disagree.
 """
 UNANSWERED = timedelta(days=14)
-"""The assumed length of a suspension that has no end time, because it waits for an operator.
+"""How long the CapiRolloutHeld alert treats a run as active while the run is suspended, waiting for an operator.
 
-For this long, the CapiRolloutHeld alert treats the suspended run as active.
+Such a suspension has no end time, so this length is assumed.
 """
 
 
@@ -42,7 +41,7 @@ def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
 
 
 def handed_back(memory: RunState, now: datetime) -> RunState:
-    """Return the run state to save when the `wait` step, which monitors the cluster while the run waits, exits.
+    """Return the run state to save when the Workflow's `wait` step exits.
 
     The run's next pod restores this state, even if that pod is a retry of the `wait` step.
     """
@@ -53,8 +52,7 @@ def handed_back(memory: RunState, now: datetime) -> RunState:
 def lasting_part(memory: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
-    The record of each machine's lifecycle stage (`milestones`) is left out for healthy machines. It is kept for those
-    that are starting, deleting or down.
+    A machine's lifecycle stage is included only while the machine is starting, deleting or down.
     """
     kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(RunState) if one.metadata["lasting"]}
     on_the_way = {
@@ -73,14 +71,12 @@ def same(one: RunState, other: RunState) -> bool:
 
 
 def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
-    """Return the saved run state for a new pod, with its timers corrected for the time in which no pod was running.
+    """Return the saved run state for a new pod, with its timers corrected for the gap since the previous pod's last
+    Lease renewal.
 
-    That gap is measured from the previous pod's last Lease renewal. It can be very long or negative if the API server's
-    clock was changed. The saved timestamps are therefore shifted, so that the gap counts as at least zero and at most
-    LONGEST_GAP.
-
-    After such an implausible gap, the run also starts again to measure the age of objects and how long machines have
-    been unreachable.
+    A change of the API server's clock can make that gap negative or very long. The saved timestamps are shifted so that
+    it counts as between zero and LONGEST_GAP. Such a gap also resets the measured ages of objects, and how long
+    machines have been unreachable.
     """
     if memory.suspended_until is not None:
         return replace(memory, suspended_until=None)

@@ -125,7 +125,10 @@ class Credential:
 
 
 def is_ip(address: str) -> bool:
-    """Return whether the address is an IP. Hostnames are not queried, because a DNS lookup cannot be cancelled."""
+    """Return whether the address is an IP address.
+
+    The Talos client never connects to a hostname, because a DNS lookup cannot be cancelled.
+    """
     try:
         ip_address(address)
     except ValueError:

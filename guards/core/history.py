@@ -27,8 +27,7 @@ class State(StrEnum):
 class Started:
     """The event that marks the first poll of a step, or of a retry of that step.
 
-    That poll also records one event for each machine that is not Ready. A machine without such an event was either
-    Ready or already deleted.
+    That poll also records an event for each machine that is not Ready. Every other machine that existed then was Ready.
     """
 
     type: ClassVar[str] = "start"
@@ -49,8 +48,8 @@ class MachineChanged:
     created: datetime | None = None
     """The Machine's creation time.
 
-    The event that first reports a new Machine as Ready repeats this time, next to the field `ready`. So that one event
-    shows how long the Machine took to start, even if earlier events were lost.
+    It is repeated in the event that first reports the Machine as Ready, so that the startup time is known even if
+    earlier events were lost.
     """
     ready: datetime | None = None
 

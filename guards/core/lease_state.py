@@ -32,9 +32,7 @@ class State(StrEnum):
     PROVEN = "proven"
     """The effect is confirmed by a new boot time, a deletionTimestamp or the Machine's disappearance."""
     NOT_BACK = "not come back"
-    """The machine was rebooted, but then stayed unreachable for long enough to count as stuck again (the run parameter
-    `stuckAfter`).
-    """
+    """The machine did not come back from its reboot: it stayed unreachable for the whole `stuckAfter` timeout."""
     UNPROVEN = "unproven"
     """The reboot or delete had no visible effect within the time allowed to confirm it. It is not repeated."""
     REFUSED = "refused"
@@ -80,7 +78,7 @@ class RemediationRecord:
     def given_back(self) -> bool:
         """Return whether this action is a reboot request that Talos refused.
 
-        A refused reboot does not use up the remediation budget, or the one reboot that each machine is allowed.
+        A refused reboot counts against neither the remediation budget nor the limit of one reboot per machine.
         """
         return self.action is Action.REBOOT and self.state is State.REFUSED
 
@@ -104,9 +102,9 @@ class LastRun:
     sentence: str
     at: datetime
     earlier: "LastRun | None" = None
-    """The result of an older run that failed, kept until a later run has dealt with that failure.
+    """The result of an older, failed run.
 
-    It is kept if the latest run did not supervise all the pools that the failed run did.
+    It is kept until a later run has supervised all the pools of that failed run.
     """
     commands: tuple[str, ...] = ()
     """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
@@ -140,8 +138,7 @@ class LeaseState:
     progress_step: str = ""
     """The name of the Workflow step, such as `workers`, that saved the run state in the `progress` field.
 
-    A pod that loads the state compares this name with its own step, because timers do not carry over from one step to
-    the next.
+    If a different step loads that state, its progress timeout starts anew.
     """
     progress: RunState | None = None
     paces: Mapping[str, Pace] = field(default_factory=dict)
@@ -149,12 +146,10 @@ class LeaseState:
 
 
 def with_history(memory: RunState, ledger: LeaseState) -> RunState:
-    """Return the run state, extended with what earlier runs left in the Lease.
+    """Return the run state, extended with data that earlier runs stored in the Lease.
 
-    This adds how long each pool's replacements took. Runs in watch mode store only a typical duration, which is used if
-    there are no individual measurements.
-
-    It also adds the pools whose soak time or health checks were unfinished when an older version of this tool last ran.
+    The data is how long each pool's replacements took, and the pools whose soak time or health checks an older release
+    left unfinished. If a pool has no measured durations, the typical duration from watch mode is used.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -163,10 +158,10 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
-    """Return the latest failed run that involved a pool that the current run does not cover, or None.
+    """Return the latest failed run that involved a pool outside `pools` (the UIDs of this run's pools), or None.
 
-    The current run cannot resolve that failure, so it is kept in `LastRun.earlier`. `pools` holds the UIDs of the
-    current run's pools. `last` is the run result stored in the Lease, which may be the current run's own.
+    This run cannot fix that failure, so the Lease must keep it. `last` is the result stored in the Lease, which may be
+    this run's own.
     """
     if last is None or last.run == run:
         return last.earlier if last else None

@@ -91,9 +91,10 @@ class MachineFacts:
     has_host: bool = True
     """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
     was_paused: bool = False
-    """Whether the Machine or its Cluster is paused or was paused before.
+    """Whether the Machine or its Cluster is paused now or was paused earlier.
 
-    Cluster API does not update conditions during a pause, so they may not show what happened to the Node meanwhile.
+    If so, the Machine's conditions may have missed changes to its Node, because Cluster API does not update them during
+    a pause.
     """
 
 
@@ -168,7 +169,10 @@ class HealthCheck:
     machines: tuple[str, ...]
     """The names of the Machines that the check selects."""
     unhealthy_timeout: timedelta | None = None
-    """The time after which the check remediates a Machine that is not Ready, as in a reboot. None if it never does."""
+    """How long a Machine may be not Ready (during a reboot, for example) before the MachineHealthCheck remediates it.
+
+    None if the check never does.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,10 +324,7 @@ class ClusterFacts:
     topology: Topology | None = None
     remote_connection_since: datetime | None = None
     control_plane_replicas: int | None = None
-    """The control plane's desired replica count according to the Cluster's status, or None if it is not reported.
-
-    `control_plane_up_to_date` holds the number of up-to-date replicas from the same status.
-    """
+    """The control plane's desired replica count according to the Cluster's status, or None if it is not reported."""
     control_plane_up_to_date: int | None = None
 
     @property
@@ -372,7 +373,8 @@ class Snapshot(Facts):
     gate: Gate | None = None
     """The Cluster's RolloutPermit, or None in watch mode.
 
-    It is read before all other objects, so that they already show the effect of any permit that it no longer lists.
+    It is read before the other objects. If a permit has been used and is no longer listed, the Machines read afterwards
+    already show that removal.
     """
     unsupported_control_plane: str = ""
     """The error message if the Cluster's control-plane kind is unsupported. Empty otherwise."""

@@ -77,12 +77,17 @@ class Gate:
     run: str = ""
     """The `namespace/name` of the Workflow that last wrote the status."""
     missing: str = ""
-    """Why the RolloutPermit does not exist; empty if it does."""
+    """A message that the RolloutPermit or its CustomResourceDefinition is missing.
+
+    Empty if the RolloutPermit exists.
+    """
     records: Records = field(default_factory=Records)
     current_sets: Mapping[str, str] = field(default_factory=dict)
-    """A map from the name of each MachineDeployment that has a permit to the name of its up-to-date MachineSet.
+    """The name of the up-to-date MachineSet of each MachineDeployment that has a permit, keyed by MachineDeployment
+    name.
 
-    While the permit is outstanding, the admission policy stops any other MachineSet from becoming the latest revision.
+    While the permit is outstanding, the admission policy stops the MachineDeployment from switching to another
+    MachineSet.
     """
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

@@ -15,9 +15,10 @@ AFTER_UPDATE = timedelta(seconds=90)
 The reboot that it causes may show only later.
 """
 KUBELET_LIMIT = timedelta(days=1)
-"""How long after an in-place update a machine counts as still updating if its kubelet has the old version.
+"""The longest wait for a machine's kubelet to report its new version after an in-place update.
 
-There is a limit because a Talos patch can keep the kubelet at an old version for good.
+During the wait, the machine counts as still updating. The wait is limited because a Talos patch can pin the kubelet to
+an old version.
 """
 
 
@@ -43,10 +44,10 @@ class Poll(Facts):
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
-        """Return `scope` and the part of the cluster that is rolled out before it, as far as this run covers them.
+        """Return the parts of the cluster that this run rolls out, in order, up to and including `scope`.
 
-        For example, in a run for the whole cluster, `up_to(WORKERS)` returns the control plane and the workers. The
-        control plane comes first, because MachineSets wait until it is stable.
+        For a run of the whole cluster, `up_to(WORKERS)` is the control plane and then the workers. The control plane
+        comes first, because MachineSets wait until it is stable.
         """
         return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
 
@@ -79,8 +80,8 @@ class Poll(Facts):
         """Return the MachineDeployments that the run skips for now, because they are paused or have an unsupported
         strategy.
 
-        Such a pool stops being skipped, and blocks the run, once it needs a rollout and no other pool can make
-        progress.
+        If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
+        the run.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
         stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
@@ -92,7 +93,7 @@ class Poll(Facts):
     def blocking_pauses(self) -> tuple[str, ...]:
         """Return the paused objects that keep the run from continuing.
 
-        A paused worker pool is left out if it has nothing to roll out, or as long as another pool can still roll out.
+        A paused worker pool blocks the run only when it needs a rollout and no other pool can make progress.
         """
         aside = {what for pool in self.parked for what in pool.paused}
         aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
@@ -108,8 +109,8 @@ class Poll(Facts):
     def remembering(self, **streaks: Any) -> "Poll":
         """Return a copy of this poll with some fields of its run state changed.
 
-        The copy keeps the values that were computed and cached for this poll. So change only fields that those values
-        do not depend on, such as counters of consecutive polls.
+        Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
+        consecutive polls.
         """
         poll = replace(self, memory=replace(self.memory, **streaks))
         poll.worked_out.update(self.worked_out)
@@ -131,8 +132,8 @@ def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
 def allowed(poll: Poll, *scopes: Scope) -> int:
     """Return how many machines may be down at once in `scopes`: the control plane, the workers or both.
 
-    This is the parameter `maxConcurrentUnavailable`, whose values above 1 are meant for workers. For the control plane
-    alone, the result is therefore capped at the number of members that etcd can lose.
+    This is the parameter `maxConcurrentUnavailable`. Values above 1 are meant for workers: if `scopes` is only the
+    control plane, the result is capped at the number of members that etcd can lose.
     """
     limit = poll.parameters.max_concurrent_unavailable
     if scopes != (Scope.CONTROL_PLANE,):
@@ -142,10 +143,9 @@ def allowed(poll: Poll, *scopes: Scope) -> int:
 
 
 def age(instant: datetime, poll: Poll) -> timedelta:
-    """Return the age of a timestamp from the API server.
+    """Return the age of a timestamp from the API server, capped at the time since the server's clock last jumped.
 
-    The age is at most the time since the server's clock last jumped, and is never negative. After a backward jump, a
-    controller whose own clock did not jump may write future timestamps. Their age is zero.
+    A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
     """
     found = poll.snapshot.server_time - instant
     if poll.memory.ages_since is not None:
@@ -156,7 +156,7 @@ def age(instant: datetime, poll: Poll) -> timedelta:
 def is_young(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine may still be starting, because it is younger than the progress timeout.
 
-    False if it had a Node whose kubelet has stopped reporting, or that was deleted.
+    False if its Node has been deleted or its kubelet has stopped reporting.
     """
     has_died = bool(machine.node) and machine.kubelet_silent
     return not has_died and age(machine.created_at, poll) < poll.progress_timeout(machine.scope)
@@ -196,10 +196,10 @@ def updated_at(machine: Machine) -> datetime | None:
 
 
 def is_settling(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has finished an in-place update but is not yet considered stable.
+    """Return whether the machine has finished an in-place update but is not yet stable.
 
-    It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). A change of its Ready
-    condition restarts those 90 s, but only if it happens within the rollout's progress timeout after the update.
+    It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). Each change of its Ready
+    condition restarts the 90 s. Changes later than one progress timeout after the update are ignored.
     """
     if (ended := updated_at(machine)) is None:
         return False
@@ -230,8 +230,7 @@ def may_serve(machine: Machine) -> bool:
 def seen_available(snapshot: Snapshot) -> frozenset[str]:
     """Return the UIDs of the available machines.
 
-    Callers that look for problems skip these machines. That saves work, because usually nearly all machines are
-    available.
+    Usually that is nearly all of them, so callers save time by checking only the others for problems.
     """
     return snapshot.once(_available)
 

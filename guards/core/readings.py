@@ -11,7 +11,7 @@ INTERVAL = timedelta(seconds=5)
 FRESH = timedelta(seconds=30)
 """How long a health check's result stays valid, counted from the start of its evaluation.
 
-The value is long enough for two evaluations that both time out, plus the INTERVAL between them and a margin.
+This covers two evaluations that both time out, the pause between them, and a margin.
 """
 
 
@@ -27,9 +27,9 @@ class Reading:
     The period starts when the first passing evaluation finished.
     """
     server_ahead: timedelta = timedelta(0)
-    """How far the API server's clock was ahead of the step's when the health check began to pass.
+    """How far the API server's clock was ahead of the pod's when the health check began to pass.
 
-    Only messages use it.
+    This affects only the times shown in messages.
     """
     passed: tuple[datetime, datetime] | None = None
     """The start and end of the latest period in which the health check passed without interruption.

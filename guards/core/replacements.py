@@ -1,4 +1,4 @@
-"""The record of a replacement, as stored in the RolloutPermit. Timestamps use the API server's clock."""
+"""The records in the RolloutPermit that track machine replacements. Their timestamps use the API server's clock."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -48,9 +48,9 @@ class Replacement:
     cause: Cause
     opened_at: datetime
     departed: str = ""
-    """The name of the Machine that was removed, or empty if unknown.
+    """The name of the removed Machine, or empty if unknown.
 
-    If its replacement Machine is removed too before this record is complete, the field changes to that Machine's name.
+    If the new Machine is also removed before the replacement is complete, this becomes the new Machine's name.
     """
     departed_at: datetime | None = None
     """The time at which the old Machine's removal began. None while its permit is unused."""
@@ -102,9 +102,9 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True)
 class Records:
-    """A Cluster's unfinished machine replacements, and its last known Machines.
+    """A Cluster's unfinished machine replacements, and a list of its last known Machines.
 
-    When one of those Machines disappears, a new replacement is recorded.
+    The list is used to notice that a Machine has disappeared, so that its replacement can be tracked too.
     """
 
     replacements: tuple[Replacement, ...] = ()

@@ -1,7 +1,7 @@
 """Data types for rounds. A round is the Argo steps that run one machine's hooks and display its progress in the UI.
 
-The step that supervises the rollout (`control-plane` or `workers`) writes the list of rounds to the Lease. It then
-reads from the Workflow how far their Argo steps have come.
+The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from the
+Workflow's status.
 """
 
 from collections.abc import Mapping
@@ -29,7 +29,7 @@ class Round:
     since: datetime | None = None
     """The time when the machine's replacement entered its current stage, such as the soak, by the API server's clock.
 
-    After the last stage, this field is set to None, and the fields `stages` and `calls` are emptied.
+    None after the last stage, when `stages` and `calls` are cleared too.
     """
     record: str = ""
     """The name under which the RolloutPermit records this machine's replacement.
@@ -37,8 +37,9 @@ class Round:
     Empty until the machine's removal has begun.
     """
     stages: tuple[Stage, ...] = ()
-    """The optional stages of this machine's replacement, such as the soak time or health checks, that the Argo UI shows
-    as steps of their own.
+    """The optional stages that this machine's replacement has, such as a soak time or health checks.
+
+    The Argo UI shows each one as a separate step.
     """
     calls: Mapping[Phase, str] = field(default_factory=dict)
     """The hooks to run now for this machine, keyed by hook phase such as `beforeMachine`.
@@ -94,4 +95,4 @@ class Display:
     templates: frozenset[str] = frozenset()
     """The names of the Argo templates that the running Workflow contains. Empty if they are unknown."""
     full: bool = False
-    """Whether the Workflow object is too large to add steps for further machine replacements."""
+    """Whether the Workflow object has grown too large to show any more machine replacements as Argo steps."""

@@ -19,8 +19,7 @@ from guards.parameters import Scope
 def lasting(*, moves: bool = False, server_time: bool = False, **details: Any) -> Any:
     """Declare a field of the run state that is saved, so that the run's next pod can read it.
 
-    Set `moves` for a field that changes at every poll. Such a field does not trigger a save, and is only saved along
-    with the others.
+    Set `moves` if the field changes at every poll. It is then saved only when another field triggers a save.
 
     Set `server_time` if the field's timestamps use the API server's clock instead of the pod's.
     """
@@ -93,11 +92,11 @@ class Handover:
     since: datetime
     """The time at which the deletion of the Machine in `deleting` began, on the pod's clock."""
     inferred: bool = False
-    """True if the run inferred, but did not see, that one control-plane machine was deleting while another was
+    """True if the run assumed, without seeing it, that one control-plane machine was deleting while another was
     starting.
 
-    This happens during an outage of the workload cluster's API, when the Machines' conditions are stale. The field
-    `deleting` is then empty if the deleted machine was already gone.
+    The run must assume this when an outage of the workload cluster's API makes the Machines' conditions stale.
+    `deleting` is empty if the deleted machine was gone by then.
     """
 
 
@@ -114,17 +113,20 @@ class Attempts:
     MachineSet.
     """
     backlog: int
-    """The pool's best progress so far, as the smallest backlog seen at any poll.
+    """The least remaining work that any poll has seen for this pool.
 
-    The backlog is the number of outdated machines, plus the number of replicas that lack a Ready, up-to-date machine.
+    Remaining work is the number of outdated machines, plus the number of replicas without a Ready, up-to-date machine.
     """
     created: int = 0
-    """The number of new machines created since the pool's rollout last made progress.
+    """The number of machines that the pool has created since its rollout last made progress.
 
-    Machines that were still starting at that time are counted too.
+    The count starts at the number of machines that were still starting when that progress was made.
     """
     updates: int = 0
-    """The number of polls at which an in-place update started or ended, since the pool's rollout last made progress."""
+    """How often an in-place update has started or ended since the pool's rollout last made progress.
+
+    At most one is counted per poll.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,9 +162,9 @@ class WorkflowState:
     has_slot: bool = False
     """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
     display: Display = field(default_factory=Display)
-    """The status and hook results of the Argo steps that run each machine's hooks and display its progress in the UI.
+    """The state of the Argo steps that run each machine's hooks and show its progress, including the hooks' results.
 
-    This field is reread from the Workflow while the run waits for a permit or a hook.
+    It is reread from the Workflow while the run waits for a permit or a hook.
     """
 
 
@@ -215,10 +217,9 @@ class RunState:
     """
     outage_since: datetime | None = lasting(default=None)
     sight: Streak | None = passing(default=None)
-    """The current series of polls that have reached the workload cluster again after an outage: its start time and its
-    number of polls.
+    """The start time and number of the consecutive polls that have reached the workload cluster since an outage.
 
-    It is kept until the outage counts as over.
+    It is cleared once the outage counts as over.
     """
 
     # machines and pools
@@ -262,20 +263,19 @@ class RunState:
     excluding the current one.
     """
     unconfirmed: frozenset[str] = lasting(default=frozenset())
-    """The UIDs of the pools whose soak time or health checks were unfinished when an older version of this tool last
-    ran.
+    """The UIDs of the pools in which an older release of this tool left a soak time or health checks unfinished.
 
-    That version did not record individual replacements, so only the pool is known.
+    That release recorded this per pool, not per machine replacement.
     """
     held_since: datetime | None = lasting(server_time=True, default=None)
     """The time when the run began to wait for something that may need an operator, such as an approval or a failing
     health check. None if it is not waiting for such a thing.
     """
     stable_at: datetime | None = passing(default=None)
-    """The time, on the API server's clock, at which the health checks were first expected to complete their `stableFor`
-    period.
+    """The first estimate of when the health checks will have passed for their whole `stableFor` period, on the API
+    server's clock.
 
-    If a later poll expects a later time, the period must have restarted.
+    A later estimate that exceeds this one shows that the period has restarted.
     """
     passed: Mapping[str, tuple[datetime, datetime]] = lasting(moves=True, server_time=True, default_factory=dict)
     """For each health check, the start and end of the latest period in which it passed without interruption.
@@ -290,10 +290,9 @@ class RunState:
     None if the run is not suspended.
     """
     suspended_approval: str = lasting(default="")
-    """The ID of the Argo node that was waiting for approval when a user suspended the whole Workflow. Otherwise empty.
+    """The ID of the Argo Suspend node that was waiting for approval when a user ran `argo suspend`. Otherwise empty.
 
-    When the user later runs `argo resume`, Argo marks that node as completed, which looks like an approval. With this
-    ID, the run can tell that it was not one. See guards.core.rollout.standby.
+    A later `argo resume` also completes that node. The ID keeps the run from mistaking this for an approval.
     """
     never_ready: Mapping[str, datetime] = passing(default_factory=dict)
     """The new Machines that have never been Ready, each with the time of the last poll that confirmed this.
@@ -313,7 +312,7 @@ class RunState:
     observes: bool = passing(default=False)
     """True if a read-only CLI command built this run state. False if a workflow step did.
 
-    The CLI does not compute why a run is waiting. It displays the reasons that the run stored in the `waits` field.
+    If True, the reasons why the run is waiting are not computed again. Those that the run stored are used.
     """
 
     # rounds (guards.core.rollout.agenda)
@@ -321,7 +320,7 @@ class RunState:
     rounds_ended: bool = lasting(default=False)
     """True once the `control-plane` or `workers` step is about to exit.
 
-    The Workflow then starts no more of the Argo steps that run each machine's hooks and display its progress in the UI.
+    This tells the Workflow to stop starting the per-machine steps, which run hooks and show progress in the Argo UI.
     """
 
     # notifications and counters
@@ -335,7 +334,7 @@ class RunState:
     sizes: Mapping[str, int] = lasting(default_factory=dict)
     """The replicas of each pool at the first poll, by pool UID."""
     arriving: frozenset[str] = lasting(default=frozenset())
-    """UIDs of the machines that were still starting at the first poll."""
+    """The UIDs of the machines that were still starting when the run began. They count as new machines of this run."""
     most_down: int = lasting(moves=True, default=0)
     """The peak number of machines that were not Ready at once, counted separately for each unavailability budget."""
     workers_violation: str = lasting(default="")
@@ -349,12 +348,15 @@ class RunState:
     # streaks of consecutive polls
     looked_at: datetime | None = passing(default=None)
     steady: Streak | None = passing(default=None)
-    """The current series of polls without an outage or a clock jump. Remediation waits until it is long enough."""
-    sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
-    """How long each condition has been true, for conditions that must hold for several polls in a row.
+    """The current series of polls without an outage or a clock jump.
 
-    An example is "the rollout is complete". The key is the condition's name and the group of machines that it concerns,
-    such as the workers. See guards.core.rollout.tracking.debounce.
+    No machine is rebooted or deleted until the series has lasted STEADY_LOOKS polls and STEADY_PERIOD.
+    """
+    sustained: Mapping[tuple[str, str], Streak] = passing(default_factory=dict)
+    """How long each condition, such as "the rollout is complete", has been true in consecutive polls.
+
+    The key is (condition name, group of machines), where the group is for example the workers. See
+    guards.core.rollout.tracking.debounce.
     """
 
 

@@ -64,20 +64,18 @@ class Wait:
     The suspension ends at the time in the field `until`. If `until` is None, it lasts until the Workflow is resumed.
     """
     key: str = ""
-    """An identifier of this delay, used to send only one notification about it. If it is empty, an identifier is
-    derived from the next machine removal.
+    """An identifier of this delay, used to avoid duplicate notifications. If empty, one is derived from the next
+    machine removal.
 
-    For a manual approval, the key also states what the operator approves. It is then a space-separated list of
-    `SPEC:POINT`, where SPEC is a hash of all pools' specs and POINT is the place in the rollout that needs the
-    approval.
+    For a manual approval, it lists what the operator approves, as space-separated `SPEC:POINT` pairs. SPEC is a hash of
+    all pools' specs. POINT is where the rollout stops, such as `workers`.
     """
     command: str = ""
     """A command that an operator can run to end the wait."""
     pool: str = ""
     """The pool whose rollout is delayed, as `Kind name`.
 
-    This field and the field `before` are empty when a rule creates the Wait. `guards.core.gate.waits.waits` fills them
-    in later.
+    Rules leave `pool` and `before` empty, and `guards.core.gate.waits.waits` sets both afterwards.
     """
     before: str = ""
     """The names of the machines whose removal is delayed.
@@ -101,7 +99,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """A run's request for an operator's approval, as an Argo Suspend node. Resuming the node gives the approval."""
+    """A run's request for an operator's approval. It is an Argo Suspend node, which the operator resumes to approve."""
 
     id: str
     key: str
@@ -158,22 +156,21 @@ class Result:
     exit: Exit
     sentence: str
     decision: Decision | None = None
-    """The preflight step's decision on whether a rollout is needed, such as `converged` if the cluster is already up to
-    date.
+    """Preflight's decision on whether a rollout is needed, such as `converged` for an up-to-date cluster.
 
-    In the final result of a run, this field is None unless there was nothing to roll out.
+    A run's final result has a decision only if there was nothing to roll out.
     """
     seen_at: datetime | None = None
     """The time of the poll that produced this result, or None if there was no poll."""
     commands: tuple[str, ...] = ()
-    """Shell commands that pause the rollout.
+    """Shell commands that an operator can run to pause the rollout.
 
-    The status message (`sentence`) normally omits them. Only `run_step` appends them to the message that it returns.
+    They are kept out of the status message until `run_step` appends them.
     """
     suspension: Wait | None = None
-    """The reason why the run must be suspended, or None.
+    """The reason to suspend the run, such as a pending approval, or None.
 
-    If it is set, the step has exited with code 0 before finishing its work, and runs again after the suspension.
+    To have the run suspended, the step exits early with code 0. The step is started again after the suspension.
     """
     resume_in: timedelta | None = None
     """The duration of the suspension. None if an operator must end it."""

@@ -108,9 +108,9 @@ class Rule:
     """The names of the objects that the rule applies to. Empty for all objects."""
 
     def allows(self, verb: str, group: str, resource: str, name: str = "") -> bool:
-        """Return whether the rule allows the request.
+        """Return whether this RBAC rule allows the request.
 
-        As in RBAC, a rule with names allows no request for all objects.
+        If the rule lists resource names, the request must name one of them.
         """
         meant = not self.names or name in self.names
         return meant and group == self.group and resource in self.resources and verb in self.verbs

@@ -29,8 +29,8 @@ _PROVISIONING = ("waiting for infrastructure", "no node yet")
 def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     """Split a failed step's status message into the failure reason and the suggested commands for pausing the rollout.
 
-    Truncated commands are dropped. Unlike the rest of this module, this function is also used for runs of the current
-    release: if a step left no outputs, the message of its Argo node is parsed here.
+    Truncated commands are dropped. This is not only for old releases: the current release also uses it to parse Argo's
+    message for a step that left no outputs.
     """
     found = _BRAKE.search(message)
     reason = _BRAKE.sub(lambda brake: "." if message.startswith(" ", brake.end()) else "", message)

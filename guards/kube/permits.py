@@ -11,10 +11,10 @@ from guards.shared.text import printable
 
 MESSAGE_LIMIT = 1_000
 _PROBE = {"probe": True, "currentSets": {}}
-"""The status fields of a dry-run update to the RolloutPermit, which tests whether the admission policy is active.
+"""The RolloutPermit status that is sent in a dry-run update to test whether the admission policy is active.
 
-`currentSets` is included to detect an outdated CRD, which rejects or drops that field. Such a CRD could not store the
-records of machine replacements either.
+The update also detects a CRD that is too old to store replacement records, because such a CRD rejects or drops
+`currentSets`.
 """
 _OUTDATED = "is from an earlier release: export again, and apply gate-crd.yaml and gate-policy.yaml"
 
@@ -87,9 +87,7 @@ def write_gate(cluster: ManagementCluster, gate: Gate) -> Gate:
 
 
 def is_stored(gate: Gate) -> bool:
-    """Return whether the status in `gate` equals the RolloutPermit's status as last read, so that
-    no write is needed.
-    """
+    """Return whether `gate` still matches the RolloutPermit status that was last read. If so, no write is needed."""
     return _body(gate) == gate.stored
 
 

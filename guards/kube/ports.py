@@ -1,4 +1,4 @@
-"""The interfaces to the management cluster and to time. The real client and the simulator implement both."""
+"""The interfaces to the management cluster's API and to the clock. Each has a real and a simulated implementation."""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta

@@ -10,7 +10,7 @@ from collections.abc import Callable
 READS = (1, 120)
 """The rate limit for gets, lists and new watches, as (burst size, requests per minute): two requests a second.
 
-The limit is an average. One poll may send its requests in quick succession, and then sleeps to make up for it.
+A poll may send its requests faster. It then sleeps until the average is back within the limit.
 """
 LISTS = (25, 9)
 """The rate limit for list requests, as (burst size, requests per minute).
@@ -26,8 +26,8 @@ Normally each kind's watch is reopened every five to ten minutes, but a proxy ma
 FOR_A_PERSON = (100, 120)
 """The rate limit for the API requests of the CLI's `watch` command, as (burst size, requests per minute).
 
-The burst allowance is refilled whenever a machine makes progress. Watch events arrive in bursts, and the limit should
-not delay showing the last one, which matters most.
+It is generous so that the latest state is shown promptly after a burst of watch events. The burst allowance is refilled
+whenever a machine makes progress.
 """
 
 

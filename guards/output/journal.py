@@ -34,8 +34,8 @@ OUTPUT_LIMIT = 8_192
 class Journal:
     """Writes a step's log and its output files. A line that repeats at every poll is printed only once.
 
-    If `outputs` is None, as in a terminal, no files are written. Both the worker thread and the signal-handling thread
-    may use it. If both report a final result, the first one is kept.
+    If `outputs` is None, as in a terminal, no files are written. The step's thread and the signal-handling thread may
+    share one Journal. Only the first final result that it receives is kept.
     """
 
     def __init__(
@@ -105,19 +105,19 @@ class Journal:
                 _write(self._outputs / name, value)
 
     def release(self, approval: str) -> None:
-        """Arrange for a pending approval request to be cancelled, without being approved, when the `wait` step exits.
+        """Arrange for a pending approval request to be cancelled when the `wait` step exits.
 
-        `approval` is the ID of the Argo Suspend node that is waiting for the approval. If it is empty, nothing is
-        cancelled.
+        `approval` is the ID of the request's Argo Suspend node, or empty to cancel nothing. Cancelling does not count
+        as approving.
         """
         self._release = approval
 
     @property
     def released(self) -> str:
-        """Return the step's `released` output: the ID of the Argo Suspend node whose request for approval is cancelled.
+        """Return the ID of the Argo Suspend node whose approval request this step cancels, or "" if there is none.
 
-        That node then ends without counting as approved. The output is empty if Argo will retry the step, so that the
-        request stays pending.
+        The ID becomes the step's `released` output, which ends the node without approving it. A step that Argo will
+        retry cancels nothing.
         """
         return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
 

@@ -22,7 +22,10 @@ READERS: dict[tuple[str, str], Callable[[Context, Mapping[Pool, Object]], Invent
 
 
 def hosts(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield an unmet precondition for each host that cannot be reused, unless enough other hosts are free."""
+    """Yield an unmet precondition for each bare-metal host of the pool that a replacement machine could not use again.
+
+    Yield nothing if enough other hosts are free.
+    """
     named = context.infrastructure_of(pool)
     provider = named.group, named.kind
     if provider not in READERS:

@@ -86,10 +86,10 @@ def _pool_of(machine: Object) -> str:
 
 
 def _reservation(context: Context, holder: Object, new: Mapping[str, Object]) -> str:
-    """Return the node-reuse label that the host gets when this Metal3Machine releases it, or "" if it gets none.
+    """Return the node-reuse label that the host gets when this Metal3Machine releases it, or "" for no label.
 
-    The host gets one if the template that the machine was cloned from sets `nodeReuse`. For a control plane, the new
-    template must set it too, because provider versions differ in which template they read.
+    The machine's original template must set `nodeReuse`. For a control plane, the new template must set it too, because
+    some provider versions read one template and some the other.
     """
     pool, cloned_from = _pool_of(holder), annotation(holder, f"{CAPI}/cloned-from-name") or ""
     deciding = [context.template(Reference(INFRASTRUCTURE, "Metal3MachineTemplate", cloned_from)) or {}]
@@ -154,7 +154,8 @@ def _misfits(spec: Object, pool: str, candidates: Mapping[str, _Candidate]) -> d
 def _matches(value: str | None, operator: str, values: tuple[str, ...]) -> bool:
     """Return whether a label value satisfies one hostSelector requirement.
 
-    As in the provider, an invalid requirement, such as `DoesNotExist`, matches no host.
+    As in Metal3, an invalid requirement matches no host. For example, Metal3 does not accept the operator
+    `DoesNotExist`.
     """
     match operator, values:
         case ("=" | "==", [_]) | ("in", [_, *_]):

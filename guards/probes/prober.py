@@ -70,8 +70,8 @@ class Prober:
     def _is_due(self, snapshot: Snapshot) -> bool:
         """Return whether the preconditions should be evaluated again.
 
-        The last results must be older than RECHECK. In addition, either a precondition must be unmet, because it may
-        have been fixed since, or a permit must still be unused, because a precondition may have failed since.
+        Results older than RECHECK are refreshed in two cases. A precondition is unmet, and may have been fixed since.
+        Or a permit is still unused, and a precondition may have failed since.
         """
         found = (each for group in self._latest.outcomes.values() for each in group)
         waivers = self.parameters.waive

@@ -82,8 +82,7 @@ def _server(item: Object) -> _Server:
 def _has_bmc_credentials(item: Object) -> bool:
     """Return whether the Server has a BMC user and password.
 
-    The fields are read with the helper function `at`. Its error messages never quote a field's value, so the password
-    cannot leak.
+    Errors never quote these fields, so the password cannot leak.
     """
     return all(at(item, "spec", "bmc", each) or at(item, "spec", "bmc", f"{each}From") for each in ("user", "pass"))
 

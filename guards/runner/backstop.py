@@ -127,7 +127,10 @@ def _failed(what: str, error: KubeError) -> Report:
 
 
 def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
-    """Parse a control plane's generation. Return a parse error instead of raising it, so others are still checked."""
+    """Parse a control plane's generation.
+
+    A parse error is returned instead of raised, so that the caller can go on to the other control planes.
+    """
     try:
         kind = required(item, "kind")
         labelled = all(each.labelled for each in registry.of_kind(kind))

@@ -58,10 +58,10 @@ class Gatekeeper:
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
     _attention: list[datetime | None] = field(default_factory=list)
-    """The last value that this pod wrote to the Lease that triggers the CapiRolloutNeedsAttention alert.
+    """The state of the CapiRolloutNeedsAttention alert, as this pod last wrote it to the alert's Lease.
 
-    It is `[time]` if the run has needed an operator since that time, `[None]` if the pod cleared the alert, and empty
-    if the pod has written nothing yet.
+    `[time]` means that the run has needed an operator since that time. `[None]` means that the alert was cleared. `[]`
+    means that this pod has not written it yet.
     """
     _unpermitted: set[str] = field(default_factory=set)
 

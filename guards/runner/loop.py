@@ -123,9 +123,9 @@ class Poller:
 
 
 class OutageTooLong(KubeError):
-    """Raised when the management cluster's API has been unreadable for OUTAGE_LIMIT.
+    """Raised when reading the management cluster has kept failing for OUTAGE_LIMIT.
 
-    Retrying the step helps if the API was unreachable. It does not help if the cause was a malformed object.
+    Retrying the step helps if the API was unreachable, but not if an object was malformed.
     """
 
     def __init__(self, text: str, exit: Exit) -> None:

@@ -1,10 +1,10 @@
 """Send notifications at least once, and mark those that may be duplicates.
 
-Each message is recorded before it is sent, and again when the receiver returns 2xx. An unresponsive receiver only
-delays the step by a few seconds per minute.
+Each message is recorded before it is sent, and again when the receiver returns 2xx. Alerts are resent even after
+Alertmanager accepts them, because it keeps them only in memory.
 
-Errors are never logged in full, because the receiver's URL is a secret. Alerts that Alertmanager has accepted are sent
-again, because it keeps them only in memory.
+An unresponsive receiver costs the step only a few seconds each minute. Errors are never logged in full, because the
+receiver's URL is a secret.
 """
 
 import re
@@ -82,7 +82,7 @@ class Receiver:
 def _forgets(receiver: Receiver) -> bool:
     """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
 
-    A custom receiver needs only a `send` method, so it may have no `form` attribute.
+    False for a custom receiver that has only a `send` method and no `form` attribute.
     """
     return getattr(receiver, "form", None) is Notify.ALERTMANAGER
 

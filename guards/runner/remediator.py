@@ -154,8 +154,8 @@ class Remediator:
     def _channel(self, order: Order) -> Iterator[Channel | None]:
         """Yield a Talos connection to the machine if the action is a reboot, or else None.
 
-        Connecting to a stuck machine is slow. It is done before the final safety checks, so that their results are
-        still fresh when the reboot is sent.
+        Call this before the final safety checks. Connecting to a stuck machine is slow, and connecting after the checks
+        would leave their results outdated.
         """
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
             raise Withheld(why_not)
@@ -172,9 +172,9 @@ class Remediator:
             channel.close()
 
     def _again(self, order: Order, memory: RunState, answers: Round) -> tuple[Order, Snapshot]:
-        """Decide again on a planned reboot or delete, using freshly read cluster state.
+        """Reread the cluster, and confirm that a planned reboot or delete is still the right action.
 
-        Raise Withheld if the decision now names another machine or action, or if the machine has rebooted meanwhile.
+        Raise Withheld if the decision has changed, or if the machine has rebooted meanwhile.
         """
         poll = advance(memory, self.relist(), self.parameters)
         poll = replace(poll, memory=note_answers(poll.memory, answers, (order.machine,), poll.now))
@@ -187,11 +187,11 @@ class Remediator:
         return again, poll.snapshot
 
     def _fence(self, order: Order, pool: Pool) -> None:
-        """Raise Withheld if the planned reboot or delete must be cancelled.
+        """Raise Withheld if the planned reboot or delete is no longer allowed.
 
-        It must be cancelled if this run no longer holds the Lease, or its Workflow is no longer running (safety
-        invariants S-7 and S-12). It must also be cancelled if, since the last poll, the Cluster or pool was paused, an
-        operator set the `capi-rollout/hold` annotation, or the Machine changed.
+        This run must still hold the Lease, and its Workflow must still be running (safety invariants S-7 and S-12). The
+        action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
+        `capi-rollout/hold` annotation, or a change to the Machine.
         """
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
@@ -226,8 +226,8 @@ class Remediator:
     def _last_check(self, order: Order, act: RemediationRecord, poll: Poll, answers: Round) -> None:
         """Just before a reboot or delete, check that the observed state is recent and the safety invariants hold.
 
-        If not, raise, and remove the planned action from the Lease, where it was recorded in advance. Only this pod can
-        remove it, because a later pod would not know that the request was never sent.
+        If the check fails, remove the action's advance record from the Lease, and raise. This cannot be left to a later
+        pod, which would not know that the request was never sent.
         """
         if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):
             self._withdraw(act)

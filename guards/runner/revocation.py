@@ -55,8 +55,8 @@ def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, mes
 
     Return "" on success, or else an error text to append to the status message.
 
-    `last` is the step's last poll. Its machine replacement records are saved in the RolloutPermit along with the
-    revocation, unless the stored records have changed since that poll.
+    The same write saves the machine replacement records from `last`, the step's last poll. It skips them if the
+    RolloutPermit's records have changed since that poll.
     """
     until, fence = clock.now() + OUTCOME_TIMEOUT, LeaseLock(cluster, clock, parameters)
     while True:

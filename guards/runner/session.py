@@ -79,9 +79,9 @@ class LeaseSession:
         return f"; this run did: {', '.join(acts)}" if acts else ""
 
     def take_up(self) -> None:
-        """Reacquire the Lease for a run that is already in progress. Call this before the `begin` method.
+        """Reacquire the Lease for a run that is already in progress. This must be called before `begin`.
 
-        A KubeError is not caught, because continuing without the Lease would overwrite the stored state.
+        API errors propagate, because a step that continued without the Lease would overwrite the state stored in it.
         """
         if reason := self.fence.acquire(first_pod=False):
             self._say(f"{reason}; remediation is suspended until it is acquired")

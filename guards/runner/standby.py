@@ -40,9 +40,9 @@ from guards.shared.naming import triggered_workflow
 from guards.shared.suspension import SUSPEND
 
 TRIGGER_WATCH = timedelta(minutes=5)
-"""How long after a spec change the `wait` step checks at every poll whether that change has triggered a newer run.
+"""How long after a spec change the `wait` step looks for a newer run at every poll.
 
-After this time, it checks only at the periodic polls that list all objects again.
+The change may have triggered such a run. Later, the step looks only at the periodic polls that list all objects.
 """
 
 
@@ -60,18 +60,17 @@ class WaitSession(LeaseSession):
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
         """Return the run's result to store in the Lease, without the pools' `metadata.generation` values.
 
-        The next run would use those values to detect that it repeats a failed rollout, and would then require
-        `--acknowledge`. A run that ends while it is only waiting should not count as a failed rollout.
+        With those values, the next run would assume that the rollout failed and would require `--acknowledge`. But a
+        run that ends while waiting is not a failed rollout.
         """
         outcome = super()._outcome(poll, result)
         return replace(outcome, generations={}) if result else outcome
 
 
 def own_workflow(poller: Poller) -> Object:
-    """Fetch the run's own Workflow, and arrange for its pending approval request, if any, to be cancelled when this
-    step exits.
+    """Fetch the run's own Workflow, and arrange to cancel any pending approval request when this step exits.
 
-    The request is not cancelled if it has been approved by then, or if Argo will retry the step.
+    Nothing is cancelled if the request is approved by then, or if Argo will retry the step.
     """
     parameters, cluster = poller.observer.parameters, poller.observer.cluster
     workflow = poller.reachable(lambda: cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))

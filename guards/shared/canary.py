@@ -1,4 +1,4 @@
-"""The run parameter `canary`: soak times and approval stops, as JSON by pool."""
+"""The run parameter `canary`: a JSON object that gives each pool's soak time and when to wait for approval."""
 
 from datetime import timedelta
 from functools import cache

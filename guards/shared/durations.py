@@ -12,7 +12,7 @@ _PARAMETER = re.compile(rf"({_NUMBER}h)?({_NUMBER}m)?({_NUMBER}s)?")
 def parse_duration(text: str) -> timedelta:
     """Parse a duration parameter such as `1h30m`, `1.5h` or `0s`. The unit is required.
 
-    Raise ValueError with the correct syntax if it is invalid.
+    If the text is invalid, raise a ValueError that shows the correct syntax.
     """
     if text.replace(".", "", 1).isdecimal():
         raise ValueError(f"{text!r} is not a duration with a unit: write {text}s or {text}m")

@@ -8,14 +8,16 @@ WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 RUN_KEPT = timedelta(days=7)
 """How long a finished run's Workflow is kept.
 
-So if a spec change is more recent than this and has no Workflow, no run was ever started for it.
+Within this period, a missing Workflow proves that a spec change never started a run.
 """
 
 RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
 
 PATIENCE = timedelta(minutes=55)
-"""The time after which an operator is notified of a wait that may never end by itself."""
+"""How long a run waits for something that may never resolve, such as a failing health check, before it notifies an
+operator.
+"""
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 """The label that assigns an object to one Argo Workflows controller.
@@ -74,16 +76,16 @@ The run sends a dry-run write to the RolloutPermit, and an active policy rejects
 continues with the resourceVersion of the RolloutPermit that the policy sees, and a full stop.
 """
 GATES_SPEC = " It ties each permit to a spec."
-"""A sentence that shows that the installed admission policy supports the RolloutPermit field `status.currentSets`.
+"""Text by which a run recognizes that the installed admission policy supports the RolloutPermit's `status.currentSets`.
 
-This tool tests the policy with a dry-run write, which an active policy always rejects. A policy that supports the field
-appends this sentence to its rejection message.
+The run sends a dry-run write, which an active policy always rejects. A policy that supports the field adds this text to
+its rejection message.
 """
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
-"""Text that the admission policy adds to its reply to a dry-run write if it also blocks Machine deletions that have no
-permit.
+"""The sentence by which the admission policy announces that it also blocks Machine deletions without a permit.
 
-The policy must block them if the control-plane provider deletes a Machine first and removes its etcd member afterwards.
+It appears in the policy's reply to a dry-run write. Such blocking is needed for a control-plane provider that deletes a
+Machine before it removes the etcd member.
 """
 
 
@@ -140,14 +142,12 @@ class RunMetadata(TypedDict):
 
 
 def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
-    """Return the labels, title and description of a run's Workflow. Each argument is a literal value or an Argo
-    template tag.
+    """Return the labels, title and description of a run's Workflow. Each argument is a literal or an Argo template tag.
 
-    Whoever creates the Workflow must set this metadata, although the WorkflowTemplate's `workflowMetadata` has it too.
-    Argo applies `workflowMetadata` only when it first reconciles a Workflow, and never applies it if a `parallelism`
-    limit postpones the Workflow before that.
+    Set this metadata when creating the Workflow. The WorkflowTemplate's `workflowMetadata` is not enough, because Argo
+    never applies it to a Workflow that a `parallelism` limit postpones before its first reconcile.
 
-    The label values are Cluster and namespace names, which have at most 63 characters.
+    Cluster and namespace names fit the 63-character limit of label values.
     """
     return {
         "labels": {
@@ -171,10 +171,11 @@ def instance_labels(instance_id: str | None) -> dict[str, str]:
 def triggered_workflow(control_plane: str, uid: str, generation: int | str) -> str:
     """Return the name of the Workflow that rolls out one generation of a control plane.
 
-    The Argo Events Sensor builds the same name, so a second Workflow for that generation fails with AlreadyExists. It
-    uses the Sprig functions `trunc 30 | trimSuffix "-" | trimSuffix "."` for the name and `trunc 8` for the UID.
+    The Argo Events Sensor builds the same name, so a second Workflow for that generation fails with AlreadyExists. The
+    Sensor shortens the control plane's name with Sprig's `trunc 30 | trimSuffix "-" | trimSuffix "."`, and the UID with
+    `trunc 8`.
 
-    A trailing "." is removed because "-" comes next, and no DNS label may begin with "-". The name fits Argo's limit of
-    63 characters for every generation below 10^18.
+    A trailing "." is removed because ".-" is invalid in a DNS name. The result fits Argo's limit of 63 characters for
+    every generation below 10^18.
     """
     return f"capi-{control_plane[:30].removesuffix('-').removesuffix('.')}-{uid[:8]}-g{generation}"

@@ -55,9 +55,9 @@ GUARDS = {
         "informational. The machine counts against the budget when it is down, and never counts as a replica",
     ),
 }
-"""The documentation of the unavailability budget rules G1 to G6, as (condition, effect on the run) by rule ID.
+"""The documentation of the rules G1 to G6, which limit how many machines may be unavailable.
 
-Each condition applies per scope: the control plane or the workers.
+Each rule ID maps to (condition, effect on the run). The control plane and the workers are evaluated separately.
 """
 REFUSALS = {
     "max-surge": (

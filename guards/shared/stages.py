@@ -1,6 +1,6 @@
-"""Names of the Argo templates, steps and parameters that run one machine's hooks and display its progress in the UI.
+"""Names that the pods' code and the WorkflowTemplate share for the Argo steps of one machine's replacement.
 
-The steps for one machine are called a round. Both the code in the pods and the WorkflowTemplate use these names.
+These steps run the machine's hooks and display its progress in the UI. The code calls them a round.
 """
 
 import re
@@ -13,10 +13,10 @@ progress.
 It runs in parallel with the step `control-plane` or `workers`.
 """
 ROUND = "round"
-"""The name of the Argo Steps template that runs one machine's hooks and displays its replacement in the Argo UI.
+"""The name of the Argo Steps template that runs one machine's hooks and shows its replacement in the Argo UI.
 
-It is also the name of the subcommand that the template's pods run, and of a global Workflow output. Setting that output
-makes the Workflow's loop continue with one more machine.
+Two other things have the same name: the subcommand that the template's pods run, and the global Workflow output that
+makes the Workflow loop over one more machine.
 """
 MACHINE = "machine"
 """The name of the Argo Steps template that runs one machine's hooks and displays the progress of its replacement.
@@ -24,9 +24,10 @@ MACHINE = "machine"
 It has one step for each stage, such as the hooks or the soak time. The Argo UI shows it under the Machine's name.
 """
 NEXT, STAGE = "next", "stage"
-"""The names of two Argo Script templates whose pods display a machine's replacement in the Argo UI.
+"""The names of two Argo Script templates whose pods wait, so that the Argo UI shows a machine's progress as running
+steps.
 
-A `next` pod runs until the next machine's replacement begins. A `stage` pod runs until one part of that replacement,
+A `next` pod waits until the next machine's replacement begins. A `stage` pod waits until one part of a replacement,
 such as the soak time, is over.
 """
 NUMBER, POOL, STAGES = "number", "pool", "stages"
@@ -46,7 +47,7 @@ class Stage(StrEnum):
 
     CHECK_BEFORE = "check-before"
     PREPARE = "prepare"
-    """The stage before a machine's removal. It runs each `beforeRollout` and `beforeMachine` hook as an Argo node."""
+    """The stage in which the `beforeRollout` and `beforeMachine` hooks run, before the machine is removed."""
     REPLACE = "replace"
     FINISH = "finish"
     """The stage in which the `afterMachine` hooks run."""

@@ -7,10 +7,10 @@ APPROVAL lasts until a person resumes the Workflow. WINDOW occurs only in Workfl
 project.
 """
 WAIT, WAITING = "wait", "waiting"
-"""The names of an Argo step and an Argo Steps template that run while a run waits, such as for an approval.
+"""The names of the Argo step (WAIT) and Steps template (WAITING) that a run uses while it waits, for example for an
+approval.
 
-The step WAIT keeps monitoring the cluster. The template WAITING runs that step in parallel with the Suspend template
-for the approval.
+The step keeps monitoring the cluster. The template runs it in parallel with the Suspend step for the approval.
 """
 CONTINUE = "continue"
 """The name of the Workflow step that resumes rolling out the control plane or the workers after a suspension."""
@@ -25,6 +25,6 @@ INDEFINITE = "indefinite"
 RELEASED = "released"
 """The name of the output parameter with which the `wait` step cancels a pending request for approval.
 
-The step sets it to the ID of the Argo Suspend node that is waiting for the approval. That node then ends, which does
-not count as an approval.
+Its value is the ID of the Argo Suspend node that waits for the approval. Setting it ends that node without approving
+the rollout.
 """

@@ -22,7 +22,10 @@ def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
 
 
 def split_login(url: str) -> tuple[str, str | None]:
-    """Split a URL into the URL without user information and a Basic authorization value, or None if it has none."""
+    """Return the URL without its `user:password@` part, and that login as a Basic authorization header value.
+
+    The second value is None if the URL has no login.
+    """
     parts = urlsplit(url)
     _, at, host = parts.netloc.rpartition("@")
     login = f"{unquote(parts.username or '')}:{unquote(parts.password or '')}"

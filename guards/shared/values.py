@@ -35,7 +35,10 @@ class Reference:
 
 
 DeletionStage = Literal["drain", "etcd-hook", "quorum-hold", "unserved-hook"]
-"""The stage at which a control-plane Machine's deletion is waiting. Each value is also a rule ID."""
+"""The things that a control-plane Machine's deletion can be waiting for, such as `drain`.
+
+Each value is also a rule ID in messages.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +47,10 @@ class Deletion:
 
     machine: str
     stage: DeletionStage | None
-    """The stage at which the Machine's deletion is waiting. None if it is not deleting, or waits for something else."""
+    """What the Machine's deletion is waiting for, such as `drain`.
+
+    None if the Machine is not being deleted, or if no DeletionStage applies.
+    """
     detail: str
     unsafe: str
     """The reason why deleting this Machine now would not remove its etcd member safely. Empty if it would."""

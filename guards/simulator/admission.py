@@ -42,10 +42,10 @@ class Admission:
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
-        """The version of the RolloutPermit that the simulated API server's cache is stuck on. None if the cache updates
+        """The RolloutPermit version at which the simulated API server's cache is frozen, or None if the cache updates
         normally.
 
-        To simulate a stalled cache, set this to the value of `cached`.
+        To freeze the cache at its current version, set `frozen = cached`.
         """
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
@@ -78,7 +78,10 @@ class Admission:
         return not (self.gates_delete and ETCD_HOOK in machine.annotations) or self.admits_leaving(machine)
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
-        """Return whether the controller may scale the MachineSet, which has `ready` Ready machines, to `replicas`."""
+        """Return whether the controller may scale the MachineSet to `replicas`.
+
+        `ready` is its number of Ready machines.
+        """
         if not self.bound:
             return True
         if replicas >= min(machine_set.replicas, machine_set.deployment.replicas):

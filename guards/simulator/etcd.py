@@ -144,9 +144,10 @@ class Etcd:
             self.leader = next(member.id for member in voters if member.up)
 
     def take(self, machine: MachineRecord) -> None:
-        """If the machine is a healthy etcd voter, record that an API client is rebooting or deleting it.
+        """Record that an API client is rebooting or deleting this machine, so that a later loss of quorum can be
+        attributed to the client.
 
-        A later loss of quorum can then be attributed to that client.
+        Only healthy etcd voters are recorded.
         """
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
@@ -156,10 +157,9 @@ class Etcd:
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
-        """Return whether etcd lost its quorum because of reboots and deletes that were requested through the API.
+        """Return whether etcd lost its quorum only because requested reboots or deletes took healthy members down.
 
-        This is true if etcd would have kept its quorum had those requests not taken healthy members down. If `uids` is
-        not empty, only requests for those Machines are considered.
+        If `uids` is not empty, consider only the reboots and deletes of those Machines.
         """
         if self.loss is None:
             return False

@@ -72,12 +72,9 @@ class Fault:
     remediates: bool = False
     """True if the run may reboot and delete machines."""
     hung: bool = False
-    """True if the scenario first makes a new machine hang, and then injects this fault as well.
-
-    The fault's full description (`story`) mentions the hang, but its `summary` does not.
-    """
+    """True if the scenario first makes a new machine hang, and then injects this fault as well."""
     replicas: int = 0
-    """The number of machines that the pool must have, or 0 for any number."""
+    """The pool size that is needed to simulate this fault, or 0 if any size works."""
 
     def under(self, parameters: Mapping[str, str]) -> "Fault":
         """Return a copy of this fault whose simulated run uses the given run parameters."""
@@ -87,7 +84,7 @@ class Fault:
     def label(self) -> str:
         """Return the fault's summary, followed by its rule ID if it has one.
 
-        Some scenarios begin with a hung machine. This text omits that, while the property `story` includes it.
+        If the scenario first makes a machine hang, the text does not mention that.
         """
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
@@ -114,10 +111,8 @@ def in_etcd(world: World, name: str) -> Callable[[], bool]:
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:
     """Make the named machine hang after it registers its Node: it keeps booting and never becomes Ready.
 
-    If `heals` is true, a reboot fixes the machine. Otherwise only a new Machine does.
-
-    The machine is also taken out of etcd, to make the rollout stall. The real provider would carry on if only the Node
-    were not Ready.
+    If `heals` is true, a reboot fixes the machine. Otherwise only a new Machine does. The machine also leaves etcd,
+    because an unready Node alone would not make the real provider stall the rollout.
     """
     world.plan(name, settle=NEVER, ready=NEVER)
     world.once(in_etcd(world, name), lambda: etcd_faults.leave_etcd(world, name))

@@ -105,7 +105,11 @@ def named(world: World, name: str) -> MachineRecord:
 
 
 def cut_workload(world: World) -> None:
-    """Disconnect Cluster API from the workload API. The probe fails after a delay, and conditions go stale later."""
+    """Disconnect Cluster API from the workload cluster's API.
+
+    The Cluster's RemoteConnectionProbe condition turns False after a delay, and the Machines' conditions go stale
+    later.
+    """
     cluster = world.cluster
     lost_at = cluster.contact_lost_at = world.now()
 

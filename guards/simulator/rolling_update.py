@@ -36,8 +36,8 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
 def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
     """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts.
 
-    Remove at most `allowance` replicas in total, and lose at most `spare` available machines. The controller cannot
-    choose which machine is deleted, so it assumes that each deletion removes an available one.
+    At most `allowance` replicas are removed, and at most `spare` of them may be available machines. Each deletion is
+    assumed to hit an available machine, because the controller cannot choose which one is deleted.
     """
     planned = [size.spec for size in old]
     for keep_available in (True, False):

@@ -52,8 +52,8 @@ def commit(world: World) -> None:
 def _one_by_one(world: World) -> None:
     """Simulate upgrading the control plane and then the workers, strictly one machine at a time.
 
-    Each new control-plane Node becomes Ready almost at once, before the next old machine is deleted. Two machines are
-    thus never down together, not even for the short time that rule G3 would tolerate.
+    Each new control-plane Node becomes Ready before the next old machine is deleted, so two machines are never down
+    together, even briefly (rule G3).
     """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):

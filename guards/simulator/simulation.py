@@ -55,10 +55,9 @@ class Simulation(World):
         self.revoked: set[tuple[str, str]] = set()
         """The (verb, plural) permissions that have been removed from the Role."""
         self.restored = ""
-        """The text that the `went_back` method returns as evidence that the management cluster was restored from a
-        backup.
+        """The simulated evidence that the management cluster was restored from a backup.
 
-        Empty unless a restore is being simulated.
+        Empty if no restore is simulated.
         """
         self.requests = 0
         """Number of API requests so far, excluding discovery, which the real client caches."""

@@ -35,7 +35,7 @@ class State(ABC):
         """How far the clocks of the management cluster are ahead of true time."""
         self.plans: dict[str, Plan] = {}
         self.changed: set[str] = set()
-        """The kinds of objects that have changed since `Simulation.wait` last reported changes to the poller."""
+        """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
         self.etcd = Etcd(self.uid, self.now)
         self.admission = Admission(lambda: self.engine.seconds)
         self.provider = SIDEROLABS

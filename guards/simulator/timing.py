@@ -75,8 +75,8 @@ METAL = Timings(
 )  # fmt: skip
 """Bare-metal timings: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
 
-A new Node is Ready within 40 s, and removing the next control-plane machine takes at least 60 s. So the new machine is
-Ready before the next one is gone, and two replicas are not unavailable at the same time.
+A new Node becomes Ready (at most 40 s) faster than the next control-plane machine is removed (at least 60 s). This
+keeps two replicas from being unavailable at once.
 """
 
 LAB = Timings(

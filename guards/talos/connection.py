@@ -1,11 +1,12 @@
-"""A grpclib channel to one Talos machine that never reconnects and is open only after the server's HTTP/2 greeting.
+"""A grpclib channel to one Talos machine. It never reconnects, and it waits for the server's HTTP/2 greeting before it
+sends anything.
 
-Without reconnects, all responses come from the same machine, even behind a virtual address that moves, and no request
-is sent twice.
+Without reconnects, no request is sent twice, and all responses come from the same machine even if a virtual address
+moves.
 
-In TLS 1.3 the client finishes the handshake before the server has checked the client certificate. The HTTP/2 greeting
-is therefore the first proof that the machine belongs to this cluster and accepts the client. Nothing is sent before it,
-because an unread byte would turn the server's rejection into a plain connection reset.
+The greeting is the first proof that the machine belongs to this cluster and accepts the client, because in TLS 1.3 the
+client finishes the handshake before its certificate is checked. Data sent earlier would turn a rejection into a plain
+connection reset.
 """
 
 import asyncio
@@ -29,7 +30,10 @@ _HEADER = 9
 """Length of the header of an HTTP/2 frame, in bytes (RFC 9113, 4.1)."""
 _SETTINGS, _ACK = 4, 1
 _LONGEST = 16_384
-"""The default maximum HTTP/2 frame size, which only the receiver can raise (RFC 9113, 4.2)."""
+"""The default maximum HTTP/2 frame size in bytes.
+
+A server may send larger frames only if the client allows it (RFC 9113, 4.2).
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -101,7 +101,7 @@ def _count(processors: Sequence[CPUStat]) -> int:
 async def _status(connection: Connection) -> tuple[str, bool]:
     """Return the Talos stage, and whether the machine is running and ready.
 
-    In stages other than booting and running, Talos checks nothing and always reports ready.
+    Talos's ready flag alone is not enough: it is always true in stages other than booting and running.
     """
     resource = (await GET(connection, MACHINE_STATUS)).resource
     if resource.metadata.type != MACHINE_STATUS.type or not resource.HasField("spec"):

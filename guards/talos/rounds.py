@@ -29,9 +29,8 @@ _TELLING = (
 )
 """The reasons why a Talos query can fail, in order of precedence.
 
-If a machine fails for different reasons at different addresses, the reason listed first here is reported. So a machine
-is UNREACHABLE only if it was queried and none of its addresses responded. An address is ignored if an unrelated host
-responds there, or if there is no route to it (IPv6).
+If a machine's addresses fail for different reasons, the reason listed first is reported. For example, UNREACHABLE wins
+over an address that has no route (IPv6) or belongs to an unrelated host, but loses to DENIED.
 """
 
 
@@ -61,12 +60,10 @@ class _Asked:
     limits: Limits
 
     async def found(self) -> Found:
-        """Query all addresses of the target machine in parallel, and return one result.
+        """Query all addresses of the target machine in parallel, so that a slow one cannot use up the timeout.
 
-        The order of preference is: the machine's own response, a failure, a response from a different machine.
-
-        When a machine hangs, its virtual IP moves to another machine. That other machine's response must not hide the
-        failure. The queries run in parallel so that waiting for it cannot use up the timeout.
+        Return the machine's own response, or else a failure, or else a different machine's response. A failure is
+        preferred because a hung machine's virtual IP moves to another machine, whose response would hide the hang.
         """
         until = _clock() + self.limits.machine
         tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]
@@ -140,7 +137,10 @@ async def _looked_at(connection: Connection, until: float, found: Unanswered) ->
 
 
 def _together(silences: Sequence[Unanswered]) -> Unanswered:
-    """Merge the failures at several addresses into one, with the highest-precedence reason and all messages."""
+    """Merge the failures at a machine's addresses into one.
+
+    It keeps all their messages and the most informative reason, such as DENIED over UNREACHABLE.
+    """
     ordered = sorted(silences, key=lambda each: _TELLING.index(each.why))
     return Unanswered(ordered[0].why, "; ".join(each.text for each in ordered))
 

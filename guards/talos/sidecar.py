@@ -14,7 +14,7 @@ from guards.talos.talosctl import Unavailable, session
 PATIENCE = 30.0
 """Seconds to wait for the sidecar to pull its image and copy talosctl.
 
-If the sidecar takes longer, talosctl is picked up when the preconditions are evaluated again.
+After a timeout, the step looks for talosctl again the next time that it evaluates the preconditions.
 """
 
 

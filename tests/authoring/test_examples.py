@@ -58,7 +58,7 @@ def test_example_script_that_adds_hooks_skips_them_with_a_warning_in_watch_mode(
 
 
 @pytest.mark.thorough
-def test_custom_steps_example_of_an_earlier_release_changes_the_workflow_template_only_by_adding_steps(
+def test_example_from_an_earlier_release_adds_its_own_steps_and_changes_nothing_else_in_the_template(
     inserted_steps: str, template: dict[str, Any]
 ) -> None:
     built, added = yaml.safe_load(inserted_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())

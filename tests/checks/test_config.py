@@ -39,9 +39,7 @@ def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: obje
 
 
 @pytest.mark.parametrize("check", [objects(selector="app: db"), objects(expression="false"), query(query="up == 0")])
-def test_config_with_a_check_that_can_never_pass_is_rejected_by_export_but_loads_for_other_commands(
-    tmp_path: Path, check: dict
-) -> None:
+def test_only_the_export_command_rejects_a_health_check_that_can_never_pass(tmp_path: Path, check: dict) -> None:
     with pytest.raises(SiteError):
         loaded(tmp_path, check)
     assert [each.name for each in load(tmp_path / "rollout.yaml").checks] == ["a"]

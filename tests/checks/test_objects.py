@@ -102,7 +102,9 @@ def test_check_on_a_named_object_fails_if_it_is_missing_even_with_allow_empty(so
     ],
     ids=["exists", "misspelled", "forbidden"],
 )
-def test_allow_empty_requires_the_namespace_to_exist(source: Source, answer: bytes, state: State) -> None:
+def test_check_with_allow_empty_still_fails_if_its_namespace_does_not_exist(
+    source: Source, answer: bytes, state: State
+) -> None:
     source.script = [listing(), answer]
     outcome = source.evaluator(volumes(namespace="storage", allow_empty=True))()
     assert (outcome.state, "storage" in outcome.seen) == (state, True)

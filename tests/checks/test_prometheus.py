@@ -155,7 +155,9 @@ ENCODED = "QWxhZGRpbjpvcGVuIHNlc2FtZQ=="
 """The base64 credentials of the Basic authentication example in RFC 7617."""
 
 
-def test_basic_authentication_is_used_without_a_token(source: Source, check: PrometheusCheck) -> None:
+def test_prometheus_query_uses_basic_authentication_if_the_secret_has_no_bearer_token(
+    source: Source, check: PrometheusCheck
+) -> None:
     source.secrets |= LOGIN
     source.script = [reply(200, vector("1"))]
     source.evaluator(check)()

@@ -67,7 +67,7 @@ def test_approve_command_is_refused_while_the_workflow_has_spec_suspend_set(lab:
     assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (0, {key})
 
 
-def test_approve_writes_nothing_if_workflow_is_suspended_concurrently(lab: Enforced) -> None:
+def test_approve_command_approves_nothing_if_the_workflow_is_suspended_at_the_same_moment(lab: Enforced) -> None:
     wait_for_approval(lab)
     lab.before_answer = lambda: set_spec(lab, suspend=True) if "/leases/" in lab.seen[-1] else None
     assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (3, frozenset())

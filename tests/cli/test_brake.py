@@ -53,7 +53,9 @@ def test_brake_and_release_require_confirmation_and_print_next_command(on: Run, 
     assert paused(cluster) == []
 
 
-def test_release_does_not_undo_a_pause_set_by_hand_and_prints_the_command_that_does(on: Run, cluster: Cluster) -> None:
+def test_release_command_leaves_a_manually_paused_pool_alone_and_prints_how_to_unpause_it(
+    on: Run, cluster: Cluster
+) -> None:
     with cluster.lock:
         pool = cluster.person.get(MACHINE_DEPLOYMENT, "default", "homelab-workers")
         by_hand = pool["metadata"] | {"annotations": {PAUSED_ANNOTATION: "true"}}
@@ -87,7 +89,9 @@ class TestTwoRollingPools:
         assert "parallel" in on("release", "--yes").stdout
         assert paused(cluster) == []
 
-    def test_resuming_a_pool_warns_only_if_another_pool_is_still_rolling_out(self, on: Run, cluster: Cluster) -> None:
+    def test_release_command_warns_of_parallel_rollouts_if_another_pool_is_still_rolling_out(
+        self, on: Run, cluster: Cluster
+    ) -> None:
         on("brake", "--yes")
         first = on("release", "--pool", "storage", "--yes")
         assert "parallel" not in first.stdout

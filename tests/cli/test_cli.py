@@ -89,7 +89,7 @@ def test_export_never_overwrites_a_hand_written_file(run: Run, folder: Path) -> 
 
 
 @pytest.mark.thorough
-def test_export_reports_entries_missing_from_user_kustomization(run: Run, folder: Path) -> None:
+def test_export_lists_the_resources_that_the_user_must_add_to_their_own_kustomization(run: Run, folder: Path) -> None:
     mine = folder / "overlay/management/argo-workflows/kustomization.yaml"
     mine.parent.mkdir(parents=True)
     mine.write_text("resources: [argo.yaml]\n")

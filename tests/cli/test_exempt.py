@@ -97,7 +97,7 @@ def test_status_does_not_count_outdated_machines_of_an_on_delete_pool_as_updated
     assert "OnDelete" in lab.cli("explain").stdout
 
 
-def test_stop_does_not_claim_that_the_gate_blocks_an_exempt_control_plane(lab: Enforced) -> None:
+def test_stop_command_does_not_claim_that_the_gate_blocks_an_exempt_control_plane(lab: Enforced) -> None:
     exempt(lab, CP)
     supervise(lab, 1, step="control-plane", checks="", exempt=KEYS[CP])
     text = lab.cli("stop").stdout
@@ -105,7 +105,9 @@ def test_stop_does_not_claim_that_the_gate_blocks_an_exempt_control_plane(lab: E
 
 
 @pytest.mark.parametrize("key", [{"controlPlane": True}, {"machineDeployments": ["homelab-workers"]}])
-def test_rehearse_lets_an_exempt_pool_surge(run: Run, folder: Path, key: dict[str, object]) -> None:
+def test_rehearse_command_succeeds_for_an_exempt_pool_with_max_surge_1(
+    run: Run, folder: Path, key: dict[str, object]
+) -> None:
     write_site(folder, **key)
     assert run("rehearse", "--cluster", "homelab", "--save", "saved.yaml").exit_code == 0
     saved = yaml.safe_load((folder / "saved.yaml").read_text())

@@ -67,7 +67,7 @@ def test_wait_prints_no_progress_and_exits_with_the_runs_code(on: Run, api: Fake
     assert result.stderr.splitlines()[2:] == [f"exit 3: {SENTENCE}"]
 
 
-def test_submit_wait_prints_suggested_pause_commands_last_and_one_per_line(on: Run, api: FakeApi) -> None:
+def test_output_of_submit_wait_ends_with_the_suggested_pause_commands_one_per_line(on: Run, api: FakeApi) -> None:
     said = "main: Error (exit code 3): 2 down [G2]. Brake: kubectl one; kubectl two (release with another)."
     api.course = [state("Failed", said, PREFLIGHT, node("report", "Failed", said))]
     *_, sentence, _, one, two = on("submit", "--wait").stderr.splitlines()
@@ -123,7 +123,7 @@ def test_wait_exits_1_if_run_has_no_valid_report(on: Run, api: FakeApi, case: st
     assert "Next: capi-rollout plan" in result.stderr
 
 
-def test_wait_for_stopped_run_exits_with_report_exit_code(on: Run, api: FakeApi) -> None:
+def test_submit_wait_exits_with_the_report_steps_exit_code_if_the_run_was_stopped(on: Run, api: FakeApi) -> None:
     report = node("report", "Failed", "main: Error (exit code 4): stopped while cp-2 was being replaced")
     api.course = [state("Failed", "Stopped with strategy 'Stop'", report)]
     result = on("submit", "--wait")
@@ -131,7 +131,7 @@ def test_wait_for_stopped_run_exits_with_report_exit_code(on: Run, api: FakeApi)
     assert "exit 4: stopped while cp-2 was being replaced" in result.stderr
 
 
-def test_wait_exits_1_if_workflow_is_deleted(on: Run, api: FakeApi) -> None:
+def test_submit_with_the_wait_flag_exits_1_if_the_workflow_is_deleted(on: Run, api: FakeApi) -> None:
     api.replies["GET", f"{WORKFLOWS}/{NAME}"] = not_found(NAME)
     result = on("submit", "--wait")
     assert result.exit_code == 1
@@ -186,7 +186,7 @@ class Outage:
 
 
 @pytest.mark.parametrize(("minutes", "code"), [(14, Exit.DONE), (16, Exit.UNREACHABLE)])
-def test_wait_tolerates_api_outage_for_15_minutes(minutes: int, code: Exit) -> None:
+def test_waiting_for_a_run_tolerates_an_api_outage_of_up_to_15_minutes(minutes: int, code: Exit) -> None:
     outage: Any = Outage(timedelta(minutes=minutes))
     assert Follower(outage, outage, "argo", NAME, "u-1").to_the_end(None).exit is code
 

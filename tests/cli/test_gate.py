@@ -107,7 +107,9 @@ def test_gate_close_cancels_an_unused_override_so_that_no_machine_is_removed(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("state", "left"), [("polling", 2), ("silent", 3), ("deleted", 3)])
-def test_gate_close_revokes_permit_only_if_its_run_is_dead(lab: Enforced, state: str, left: int) -> None:
+def test_gate_close_command_revokes_a_permit_only_if_its_run_is_no_longer_active(
+    lab: Enforced, state: str, left: int
+) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.person.advance(120 if state == "silent" else 0)

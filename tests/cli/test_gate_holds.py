@@ -29,7 +29,7 @@ def open_gate(lab: Enforced, machine: str) -> int:
 
 
 @pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (faults.pressure, 60)])
-def test_suggested_gate_open_command_lets_an_unavailable_machine_be_removed_despite_a_failing_check(
+def test_suggested_gate_open_command_unblocks_a_removal_that_a_failing_health_check_blocks(
     lab: Enforced, fault, minutes: int
 ) -> None:
     lab.commit(FIRST)
@@ -77,7 +77,7 @@ def test_gate_open_command_lets_several_broken_workers_be_removed_one_by_one(lab
     assert (lab.outdated(FIRST), len(lab.outdated(SECOND))) == ([healthy], 1)
 
 
-def test_opening_the_gate_for_one_broken_worker_does_not_open_it_for_one_in_another_machine_set(lab: Enforced) -> None:
+def test_gate_open_command_for_a_broken_worker_does_not_unblock_another_machine_set(lab: Enforced) -> None:
     lab.commit(FIRST)
     open_gate(lab, f"{FIRST}-1")
     lab.person.advance(HOURS)
@@ -96,7 +96,7 @@ def test_opening_the_gate_for_one_broken_worker_does_not_open_it_for_one_in_anot
 
 
 @pytest.mark.parametrize("polling", [True, False])
-def test_gate_close_allows_new_machine_sets_again_only_if_the_run_that_blocked_them_is_dead(
+def test_gate_close_command_unblocks_new_machine_sets_only_if_the_run_has_stopped_polling(
     lab: Enforced, polling: bool
 ) -> None:
     lab.commit(FIRST)

@@ -46,7 +46,7 @@ def test_status_explain_and_plan_show_the_next_machine_and_the_submit_command_fo
 
 
 @pytest.mark.thorough
-def test_enforce_mode_is_detected_from_rollout_permit_if_template_is_unreadable(lab: Enforced) -> None:
+def test_enforce_mode_is_detected_from_the_rollout_permit_if_the_workflow_template_is_unreadable(lab: Enforced) -> None:
     lab.template = status(403, "forbidden")
     lab.commit(FIRST)
     assert all(f"{SUBMIT} --scope workers --watch" in text for text in screens(lab))

@@ -228,7 +228,7 @@ def test_init_prints_required_rollout_strategy_changes_only_for_pools_that_need_
 
 
 @pytest.mark.thorough
-def test_init_offers_to_exempt_a_pool_with_an_unsupported_strategy_and_export_accepts_that_setting(
+def test_init_suggests_a_valid_exempt_setting_for_a_pool_with_an_unsupported_strategy(
     init: Run, run: Run, cluster: Installation, folder: Path
 ) -> None:
     edit(cluster, DEPLOYMENTS, lambda items: items[0]["spec"].pop("rollout"))

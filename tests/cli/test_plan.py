@@ -99,7 +99,7 @@ def test_markdown_plan_lists_pools_and_findings_for_pull_request(on: Type, edite
         ("--output=x", 2, "there is no commit --output=x"),
     ],
 )
-def test_plan_rejects_unknown_commit_and_accepts_empty_range(
+def test_plan_command_exits_2_if_the_git_range_names_an_unknown_commit(
     on: Type, edited: Path, commits: str, code: int, said: str
 ) -> None:
     result = on(f"--git={commits}")

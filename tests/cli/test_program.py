@@ -51,7 +51,7 @@ def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_o
 
 
 @pytest.mark.parametrize("name", ["capi-rollout", "python -m workflows"])
-def test_suggested_command_is_extracted_from_a_message_under_either_program_name(name: str) -> None:
+def test_suggested_command_is_found_in_a_message_whether_it_starts_with_capi_rollout_or_python_m(name: str) -> None:
     finding = Finding("approval", f"Role capi-rollout waits; to continue: {name} approve --cluster lab")
     assert split_commands(finding)[1] == (f"{name} approve --cluster lab",)
 

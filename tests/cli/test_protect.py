@@ -45,7 +45,7 @@ def test_config_with_invalid_pool_protection_settings_fails_to_load(
         site(tmp_path, entry, **keys)
 
 
-def test_enabling_protect_adds_its_admission_policies_and_labels_only_for_protected_clusters(tmp_path: Path) -> None:
+def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have_it_enabled(tmp_path: Path) -> None:
     clusters = {}, {"name": "off", "protect": False}, {"name": "watched", "enforce": False}
     keys = {"enforce": True, "parameters": {"maxConcurrentUnavailable": "2"}}
     plain, protected = (files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))

@@ -104,7 +104,7 @@ def test_init_writes_the_control_plane_provider_and_its_custom_service_account_t
     assert (found.control_plane_provider, found.control_plane_service_account) == ("talos-community", written)
 
 
-def test_init_sets_up_only_workers_for_unsupported_control_plane_kind(
+def test_init_command_configures_only_the_workers_if_the_control_plane_kind_is_unsupported(
     run: Run, community: Installation, folder: Path
 ) -> None:
     edit(community, CLUSTERS, lambda items: items[0]["spec"]["controlPlaneRef"].update(kind="RKE2ControlPlane"))
@@ -142,7 +142,7 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
 
 
 @pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 3), ("other", 3)])
-def test_rehearse_supports_the_community_talos_provider_and_refuses_providers_that_are_not_talos(
+def test_rehearse_command_refuses_control_plane_providers_other_than_talos(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:
     offline(run, folder, provider)

@@ -80,7 +80,9 @@ def test_rehearse_assumes_and_reports_default_pool_sizes_missing_from_config(run
 
 
 @pytest.mark.thorough
-def test_rehearse_exits_3_for_parallel_deployments_or_max_surge(run: Run, snapshot: Path, folder: Path) -> None:
+def test_rehearse_exits_3_if_worker_pools_would_roll_out_in_parallel_or_max_surge_is_nonzero(
+    run: Run, snapshot: Path, folder: Path
+) -> None:
     result = run("rehearse", "--snapshot", str(snapshot))
     assert (result.exit_code, "[parallel-deployments]" in result.stdout) == (3, True)
     assert run("rehearse", "--snapshot", str(snapshot), "--only", "cpu").exit_code == 0
@@ -140,14 +142,14 @@ def test_invalid_rehearse_options_exit_2_with_a_hint(run: Run, snapshot: Path, f
 
 
 @pytest.mark.thorough
-def test_rehearse_injects_the_fault_into_the_pool_selected_with_the_only_flag(run: Run, snapshot: Path) -> None:
+def test_rehearse_command_injects_the_fault_into_the_pool_that_the_user_selected(run: Run, snapshot: Path) -> None:
     result = run("rehearse", "--snapshot", str(snapshot), "--only", "gpu", "--fault", "second-failure@workers")
     assert result.exit_code == 3
     assert "2 machines are not Ready (gpu-2, gpu-3), 1 allowed" in " ".join(result.stdout.split())
     assert "[G2]" in result.stdout
 
 
-def test_help_lists_every_fault(run: Run) -> None:
+def test_help_of_the_rehearse_command_lists_every_fault_that_can_be_injected(run: Run) -> None:
     words = run("rehearse", "--help").stdout.split()
     assert set(FAULTS) <= set(words)
 
@@ -189,7 +191,7 @@ def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order() -
 
 
 @pytest.mark.thorough
-def test_compare_flag_shows_all_control_plane_machines_down_in_watch_mode_but_one_in_enforce_mode(run: Run) -> None:
+def test_compare_flag_shows_that_enforce_mode_takes_fewer_machines_down_than_watch_mode(run: Run) -> None:
     result = run("rehearse", "slow-nodes", "--compare")
     assert result.exit_code == 0
     assert "control plane 3 of 3 1 of 3" in " ".join(result.stdout.split())

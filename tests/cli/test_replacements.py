@@ -131,7 +131,7 @@ def test_status_warns_of_a_long_failing_health_check_and_suggests_overriding_the
 
 
 @pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])
-def test_status_stops_estimating_the_time_left_once_a_failing_check_needs_an_operator(
+def test_status_shows_no_time_estimate_once_a_health_check_has_been_failing_for_a_long_time(
     lab: Enforced, minutes: int, estimated: bool
 ) -> None:
     lab.commit(FIRST)

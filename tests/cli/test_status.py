@@ -146,7 +146,9 @@ STOPPED = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("case", STOPPED)
-def test_stop_chooses_stop_or_terminate_by_the_state_of_the_run(on: Type, cluster: Cluster, case: str) -> None:
+def test_stop_command_terminates_a_run_that_has_not_started_and_gracefully_stops_a_running_one(
+    on: Type, cluster: Cluster, case: str
+) -> None:
     """`stop` terminates a run that cannot pull its image, because its report step could not start either and would keep
     the lock.
     """
@@ -186,7 +188,7 @@ def test_wide_status_lists_every_machine_with_its_version(on: Type, cluster: Clu
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("command", ["status", "explain"])
-def test_suggested_commands_use_the_installed_program_name(
+def test_suggested_commands_start_with_capi_rollout_if_the_cli_was_run_under_that_name(
     on: Type, cluster: Cluster, command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster.works = lambda: True  # freeze the simulated clock

@@ -51,7 +51,7 @@ def test_submitted_workflow_spec_contains_only_the_template_reference_and_the_ar
     }
 
 
-def test_context_and_target_cluster_are_printed_first(on: Run, api: FakeApi) -> None:
+def test_submit_command_first_prints_the_kubeconfig_context_and_the_target_cluster(on: Run, api: FakeApi) -> None:
     said = on("submit").stderr.splitlines()
     assert said[0] == f"context mgmt  {api.url}"
     assert said[1] == "cluster default/homelab  scope all  Workflow namespace argo"
@@ -109,7 +109,7 @@ def test_invalid_input_is_rejected_before_any_api_request(on: Run, api: FakeApi,
     assert (result.stdout, api.requests) == ("", [])
 
 
-def test_missing_kubeconfig_exits_with_code_2(run: Run) -> None:
+def test_submit_exits_2_if_there_is_no_kubeconfig(run: Run) -> None:
     result = run("submit")
     assert result.exit_code == 2
     assert result.stderr == (
@@ -152,7 +152,7 @@ def test_submit_uses_current_context_of_the_first_file_listed_in_kubeconfig_vari
     assert (result.exit_code, len(api.posts())) == (0, 1)
 
 
-def test_missing_workflow_template_exits_with_code_78(on: Run, api: FakeApi) -> None:
+def test_submit_exits_78_if_the_workflow_template_is_not_installed(on: Run, api: FakeApi) -> None:
     api.replies["GET", TEMPLATE] = not_found("capi-rollout-orchestrator")
     result = on("submit")
     assert (result.exit_code, api.posts()) == (78, [])
@@ -169,7 +169,7 @@ def test_submit_exits_78_if_given_a_parameter_that_the_installed_workflow_templa
     assert on("submit").exit_code == 0
 
 
-def test_cluster_without_argo_workflows_exits_with_code_78(on: Run, api: FakeApi) -> None:
+def test_submit_exits_78_if_argo_workflows_is_not_installed(on: Run, api: FakeApi) -> None:
     api.replies["GET", "/apis/argoproj.io"] = not_found("argoproj.io")
     result = on("submit")
     assert result.exit_code == 78

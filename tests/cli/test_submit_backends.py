@@ -221,7 +221,9 @@ def test_tls_is_verified_unless_turned_off() -> None:
 
 
 @pytest.mark.thorough
-def test_wait_fails_with_code_69_when_argo_server_hangs(argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_waiting_for_a_run_fails_with_exit_code_69_if_argo_server_hangs(
+    argo: FakeArgoServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
     submit(SITE)
     released = threading.Event()
     argo.on_look = released.wait

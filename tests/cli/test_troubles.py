@@ -78,7 +78,7 @@ def closed_pipe() -> Iterator[IO[str]]:
         yield pipe
 
 
-def test_every_cli_command_except_init_is_in_the_list_of_commands_tested_with_a_failing_stdout() -> None:
+def test_stdout_failure_tests_cover_every_command_except_init() -> None:
     """`init` is not covered, because it writes a file and prints nothing to stdout."""
     commands = {each.name or each.callback.__name__ for each in app.registered_commands if each.callback}
     assert commands - {"init"} == {line.split()[0] for line in SPEAKS if not line.startswith("-")}

@@ -170,7 +170,9 @@ def test_sensitive_requests_are_forbidden_for_every_service_account(
 
 
 @pytest.mark.parametrize("account", [RUNNER, REMEDIATOR])
-def test_runner_and_remediator_can_read_only_their_clusters_lease(management: Management, account: str) -> None:
+def test_runner_and_remediator_service_accounts_cannot_read_unrelated_leases(
+    management: Management, account: str
+) -> None:
     kubectl = ("kubectl", *as_account(management, account), "-n", CLUSTERS)
     own = management.run(*kubectl, "get", "lease", *LEASES, check=False)
     assert "not found" in own.stderr.lower()

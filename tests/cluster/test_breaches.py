@@ -121,7 +121,7 @@ def no_grace(management: Management, lab: str) -> Breach:
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(no_grace)
-def test_deleting_a_machine_while_another_starts_violates_the_budget_if_no_overlap_is_tolerated(played: Breach) -> None:
+def test_deleting_one_machine_while_another_is_starting_fails_a_run_that_has_no_grace_period(played: Breach) -> None:
     told(played, "[G2]")
     judged_at_once(played.lines, first_offence(played.lines, "control-plane", "notReady"))
 

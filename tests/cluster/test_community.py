@@ -91,7 +91,7 @@ def test_api_server_stores_the_exported_pool_specs_without_defaulting_or_pruning
     assert [each["apiVersion"] for each in listed["items"]] == [manifest["apiVersion"]]
 
 
-def test_machine_is_outdated_if_its_talos_config_has_other_image_factory_settings_than_its_pool(lab: Lab) -> None:
+def test_changing_a_pools_image_factory_settings_makes_its_machines_outdated(lab: Lab) -> None:
     def set_image(path: str, spec: Object) -> None:
         lab.must("PATCH", path, {"spec": spec}, query_params=list(STRICT))
 
@@ -110,7 +110,7 @@ def test_machine_is_outdated_if_its_talos_config_has_other_image_factory_setting
         assert differences(watching.poll(watching.kinds)) == set()
 
 
-def test_run_detects_from_the_providers_event_that_a_deletion_is_delayed_to_protect_etcd_quorum(
+def test_providers_kubernetes_event_tells_the_run_that_a_deletion_is_delayed_to_protect_etcd_quorum(
     kubeconfig: Path,
 ) -> None:
     lab = Lab(kubeconfig)

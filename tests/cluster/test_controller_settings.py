@@ -110,7 +110,7 @@ def pods(run: Run) -> list[Object]:
     return run.management.list("pods", NAME, f"workflows.argoproj.io/workflow={run.name}")
 
 
-def test_refused_run_and_its_exit_code_outlive_the_default_ttl_of_the_argo_controller(second: Management) -> None:
+def test_argo_controllers_default_ttl_does_not_delete_the_workflow_of_a_failed_run(second: Management) -> None:
     """`submit` has no config file for this namespace: the instance ID comes from the applied WorkflowTemplate."""
     done = second.workflows("submit", "-n", NAME, "--cluster", "absent", "--cluster-namespace", NAME, "-o", "name")
     assert done.returncode == 0, done.stderr

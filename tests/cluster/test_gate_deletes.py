@@ -102,7 +102,7 @@ def test_policy_that_gates_machine_deletes_still_requires_a_permit_to_leave_etcd
     assert {ADMITTED[name].play(gate).code for name in ("other change of a machine", "set permit")} == {200}
 
 
-def test_dry_run_write_to_the_rollout_permit_reveals_whether_the_gate_checks_machine_deletes(gate: Gate) -> None:
+def test_policys_response_to_a_dry_run_shows_whether_it_gates_machine_deletes_for_that_cluster(gate: Gate) -> None:
     talos = gate.send("PATCH", f"{path_of(gate.permits[1])}/status", {"status": {"probe": True}}, dry_run="All")
     assert [(each.code, GATES_DELETE in each.message) for each in (gate.probe(), talos)] == [(422, True), (422, False)]
 

@@ -226,7 +226,7 @@ def test_admission_policy_rejects_a_machine_removal_that_has_no_valid_permit_or_
 
 @pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
 @pytest.mark.parametrize("name", ADMITTED)
-def test_policy_admits_permitted_writes_overridden_writes_and_writes_that_need_no_permit(
+def test_admission_policy_allows_writes_that_have_a_permit_or_an_override_or_need_neither(
     gate: Gate, name: str, version: str
 ) -> None:
     answer = ADMITTED[name].play(gate, version)
@@ -249,7 +249,7 @@ def test_every_cel_clause_of_the_admission_policy_is_needed_to_admit_or_deny_som
         until(gate.probe, ": capi-rollout gate")
 
 
-def test_used_worker_permit_stays_invalid_after_the_machine_set_is_scaled_back_up(gate: Gate) -> None:
+def test_used_worker_permit_cannot_be_used_again_after_the_machine_set_is_scaled_back_up(gate: Gate) -> None:
     gate.set_status({})
     gate.create("MachineSet", "reverted")
     assert Case("machinesets/reverted", scale(2), permit("MachineSet")).play(gate).code == 200
@@ -261,7 +261,7 @@ def test_used_worker_permit_stays_invalid_after_the_machine_set_is_scaled_back_u
 @pytest.mark.parametrize(
     ("target", "change", "scope"), [("machines/b", LEAVE, "all"), ("machinesets/b", scale(2), "workers")]
 )
-def test_rejection_message_ends_with_a_valid_submit_command(
+def test_admission_policys_rejection_message_ends_with_a_valid_capi_rollout_submit_command(
     gate: Gate, target: str, change: Object, scope: str
 ) -> None:
     verb, *words = shlex.split(re.split(r"capi-rollout (?=submit )", gate.attempt(target, change).message)[1])
@@ -315,7 +315,7 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
     assert is_stored(written)
 
 
-def test_command_suggested_for_deleting_one_replacement_record_keeps_the_other_records(
+def test_suggested_command_deletes_only_the_named_machines_record_from_the_rollout_permit(
     gate: Gate, management: Management
 ) -> None:
     record = {"pool": "workers/w", "openedAt": THEN}
@@ -394,7 +394,7 @@ def test_missing_rollout_permit_blocks_writes_for_its_own_cluster_but_not_for_ot
 
 
 @pytest.mark.deep
-def test_machine_finalizers_in_a_terminating_namespace_can_be_removed_once_the_gate_is_disabled(
+def test_disabling_the_gate_unblocks_the_removal_of_machine_finalizers_in_a_terminating_namespace(
     management: Management,
 ) -> None:
     with gated(management) as own:

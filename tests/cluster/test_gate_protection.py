@@ -253,7 +253,7 @@ def test_deleting_a_protected_pool_or_scaling_it_down_beyond_the_budget_is_rejec
 
 
 @pytest.mark.parametrize("name", ADMITTED)
-def test_admission_policy_allows_a_harmless_overridden_or_exempt_pool_deletion_or_scale_down(
+def test_protection_policy_admits_pool_deletions_and_scale_downs_that_are_safe_or_explicitly_allowed(
     gate: Gate, name: str
 ) -> None:
     answer = ADMITTED[name].play(gate)
@@ -333,7 +333,9 @@ def test_pool_protection_policy_denies_deleting_a_pool_if_the_rollout_permit_is_
 
 
 @pytest.mark.deep
-def test_gate_disabled_label_lets_a_terminating_namespace_delete_its_protected_pools(management: Management) -> None:
+def test_protected_pools_are_deleted_with_their_namespace_once_the_gate_is_labelled_as_disabled(
+    management: Management,
+) -> None:
     with gated(management, a={"protect": True}) as own:
         create_pool(own, WORKERS)
         until(lambda: own.send("DELETE", path(own, WORKERS), dry_run="All"), 403)

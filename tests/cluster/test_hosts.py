@@ -171,9 +171,7 @@ def labs(
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_hosts_precondition_gives_the_expected_outcome_for_each_sidero_and_metal3_host_state(
-    labs: Labs, case: Case
-) -> None:
+def test_hosts_precondition_tells_usable_sidero_and_metal3_hosts_from_unusable_ones(labs: Labs, case: Case) -> None:
     lab = labs[case.rack]
     rack = lab.rack()
     for change in case.changes:

@@ -118,7 +118,9 @@ def test_workers_blocked_by_version_skew_do_not_change_until_the_control_plane_i
 
 
 @pytest.mark.plays.with_args(story)
-def test_both_pools_upgrade_one_machine_at_a_time_once_the_control_plane_version_is_applied(played: Story) -> None:
+def test_control_plane_and_workers_each_upgrade_one_machine_at_a_time_once_both_have_the_new_version(
+    played: Story,
+) -> None:
     for scope in ("control-plane", "workers"):
         assert played.pairs.worst(scope) == (1, 1), played.pairs.pairs[scope]
     assert len(played.pairs.seen) == 12, "six old UIDs, six new ones"

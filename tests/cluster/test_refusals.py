@@ -130,7 +130,7 @@ CASES: dict[str, tuple[tuple[str, str], Object, Object, str]] = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_preflight_exits_3_for_an_unsafe_strategy_a_too_small_control_plane_or_the_hold_annotation(
+def test_preflight_exits_3_if_the_cluster_has_unsafe_settings_or_the_hold_annotation(
     management: Management, talos: str, case: str
 ) -> None:
     target, change, back, sentence = CASES[case]

@@ -80,7 +80,9 @@ def test_remediation_mode_reboot_never_deletes_a_stuck_machine(played: tuple[Pla
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(spends)
-def test_remediation_action_beyond_the_budget_is_refused(played: tuple[Played, Played]) -> None:
+def test_run_fails_instead_of_deleting_a_stuck_machine_once_max_remediations_is_used_up(
+    played: tuple[Played, Played],
+) -> None:
     _, second = played
     assert (second.run.exit, second.run.phase) == (3, "Failed"), second.run.message
     assert "[R-budget]" in second.run.message

@@ -151,7 +151,7 @@ def doubtful(management: Management, lab: str) -> tuple[dict[str, str], int, Pla
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
-def test_each_etcd_risk_is_logged_with_its_rule_and_nothing_is_rebooted(
+def test_each_risk_to_etcd_prevents_the_reboot_and_is_logged_with_its_rule_id(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     told, done, _ = played
@@ -161,7 +161,7 @@ def test_each_etcd_risk_is_logged_with_its_rule_and_nothing_is_rebooted(
 
 @pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
-def test_stuck_machine_is_rebooted_once_etcd_is_healthy_and_the_hold_annotation_is_removed(
+def test_stuck_control_plane_machine_is_rebooted_once_nothing_blocks_its_remediation(
     played: tuple[dict[str, str], int, Played],
 ) -> None:
     *_, after = played

@@ -114,7 +114,9 @@ def test_etcd_query_on_a_worker_fails_as_unimplemented(lab: Lab, operator: Calle
 
 
 @pytest.mark.parametrize("mode", list(RebootMode))
-def test_client_and_talosctl_reboot_in_the_same_mode(lab: Lab, operator: Caller, mode: RebootMode) -> None:
+def test_our_talos_client_reboots_a_machine_in_the_same_mode_as_talosctl(
+    lab: Lab, operator: Caller, mode: RebootMode
+) -> None:
     admin = lab.as_(ADMIN)
     ours, theirs = lab.machines[4:]
     with lab.marked(ours, **{"reboot-seconds": "1"}), lab.marked(theirs, **{"reboot-seconds": "1"}):
@@ -191,7 +193,7 @@ def test_client_recognises_a_machine_in_talos_maintenance_mode_by_its_certificat
 # Roles and credentials
 
 
-def test_reader_role_can_query_but_not_reboot(lab: Lab) -> None:
+def test_talos_client_with_the_reader_role_can_query_machines_but_not_reboot_them(lab: Lab) -> None:
     reader = lab.as_(READER)
     answer = reader.itself(lab.worker)
     assert len(reader.view(lab.control_plane[0]).members) == 3
@@ -202,7 +204,7 @@ def test_reader_role_can_query_but_not_reboot(lab: Lab) -> None:
     assert again == answer, "the same boot, and still in stage running"
 
 
-def test_operator_role_cannot_read_the_boot_id(lab: Lab, operator: Caller) -> None:
+def test_talos_operator_role_is_not_authorized_to_read_a_machines_boot_id(lab: Lab, operator: Caller) -> None:
     """Boots are identified by their time because the boot ID, which talosctl uses, needs os:admin."""
     operator.fails(lab.worker, *READ_BOOT_ID, told="not authorized")
     admin = lab.as_(ADMIN)
@@ -222,7 +224,7 @@ def test_a_certificate_that_has_expired_is_not_used(lab: Lab) -> None:
     late.is_silent(lab.worker, NoAnswer.NOT_ASKED, "its client certificate is valid from")
 
 
-def test_certificate_expired_by_the_machines_clock_is_reported_as_denied(lab: Lab) -> None:
+def test_client_reports_access_denied_if_its_certificate_has_expired_by_the_machines_clock(lab: Lab) -> None:
     """The client's clock is behind, so it considers the certificate valid and sends it."""
     late = lab.caller(talosconfig(lab.management, NAME, lifetime=-HOUR))
     found = late.client(behind=2 * HOUR).ask([lab.worker]).machines[lab.worker.uid]

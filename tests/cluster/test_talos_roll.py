@@ -42,21 +42,21 @@ def commit_to_both(management: Management, lab: str) -> Rolled:
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_the_run_succeeds_when_the_last_machine_is_stable(played: Rolled) -> None:
+def test_run_succeeds_and_leaves_every_machine_ready(played: Rolled) -> None:
     assert (played.run.phase, played.run.exit) == ("Succeeded", 0)
     assert all(is_ready(machine) for machine in played.seen.machines.values())
     assert played.run.output("preflight", "decision") == "roll"
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_all_six_machines_were_replaced(played: Rolled) -> None:
+def test_rollout_replaces_all_six_machines_of_the_cluster(played: Rolled) -> None:
     assert len(played.seen.seen) == 12, "six old UIDs, six new ones"
     assert len(played.seen.machines) == 6
 
 
 @pytest.mark.plays.with_args(commit_to_both)
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_at_most_one_machine_per_scope_is_down_at_a_time(played: Rolled, scope: str) -> None:
+def test_at_most_one_control_plane_machine_and_one_worker_are_down_at_a_time(played: Rolled, scope: str) -> None:
     pairs = played.seen.pairs[scope]
     assert (1, 1) in pairs
     assert played.seen.worst(scope) == (1, 1), pairs
@@ -97,7 +97,7 @@ def test_step_logs_are_kept_in_the_workflows_timeline_outputs(played: Rolled) ->
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_run_records_replaced_count_and_has_no_argo_metrics_error(played: Rolled) -> None:
+def test_report_step_outputs_the_number_of_replaced_machines_without_an_argo_metrics_error(played: Rolled) -> None:
     """The count may be 5 instead of 6, because the first new machine may be Ready before the run's first poll."""
     assert int(played.run.output("report", "replaced")) in (5, 6)
     conditions = played.run.workflow()["status"].get("conditions", [])
@@ -105,7 +105,7 @@ def test_run_records_replaced_count_and_has_no_argo_metrics_error(played: Rolled
 
 
 @pytest.mark.plays.with_args(commit_to_both)
-def test_run_events_are_stored_in_the_workflow_and_match_the_replaced_count(played: Rolled) -> None:
+def test_events_stored_in_the_workflow_agree_with_the_reported_number_of_replaced_machines(played: Rolled) -> None:
     workflow = played.run.workflow()
     past = history(workflow)
     assert past.missing == ()

@@ -42,7 +42,7 @@ def test_the_run_succeeds_when_the_last_worker_is_ready(rolled: Rolled) -> None:
     assert all(is_ready(machine) for machine in seen.machines.values())
 
 
-def test_only_the_workers_are_replaced(rolled: Rolled) -> None:
+def test_run_with_scope_workers_replaces_the_workers_and_keeps_the_control_plane_machines(rolled: Rolled) -> None:
     run, seen, before = rolled
     kept = [seen.machines[uid]["metadata"]["labels"] for uid in before & set(seen.machines)]
     assert len(kept) == 3

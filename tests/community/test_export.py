@@ -50,7 +50,7 @@ def test_switching_to_the_community_provider_changes_api_versions_without_causin
     assert new == old | {"machineTemplate": {"spec": {"infrastructureRef": reference}}}
 
 
-def test_image_factory_is_exported_for_each_pool_and_changes_the_talos_config_template_name(tmp_path: Path) -> None:
+def test_image_factory_settings_are_exported_for_each_pool(tmp_path: Path) -> None:
     board = {"overlay": {"name": "rpi_generic", "image": "ghcr.io/siderolabs/sbc-raspberrypi"}, "bootloader": "grub"}
     plain, objects = export(tmp_path, COMMUNITY), export(tmp_path, COMMUNITY, NVME | {"extraKernelArgs": []}, board)
     assert [each["imageFactory"] for each in configs(objects)] == [NVME, board]
@@ -87,7 +87,7 @@ def test_invalid_or_unsupported_image_factory_setting_is_a_config_error(
         ({"machine": {"install": {"disk": "/dev/sda"}, "kubelet": {"image": "kubelet:v1"}}}, False),
     ],
 )
-def test_an_installer_image_in_a_patch_conflicts_with_image_factory(
+def test_export_fails_if_a_patch_sets_the_installer_image_of_a_pool_that_uses_image_factory(
     tmp_path: Path, patch: Any, conflicts: bool
 ) -> None:
     """A patch that sets the installer image could otherwise replace every machine without installing the imageFactory

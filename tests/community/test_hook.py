@@ -57,7 +57,7 @@ def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdu
     assert "cp-1" not in stages(world, MINUTE)
 
 
-def test_etcd_pre_terminate_hook_with_an_unknown_start_time_is_reported_as_stuck_after_15_minutes(
+def test_etcd_hook_without_a_start_time_counts_as_stuck_15_minutes_after_the_machine_deletion_began(
     world: Simulation,
 ) -> None:
     community_faults.stop_provider(world)
@@ -89,7 +89,7 @@ def test_deleting_machine_is_reported_as_stuck_on_its_etcd_hook_while_its_contro
     assert stages(world) == {"cp-1": "unserved-hook"}
 
 
-def test_second_deleted_machine_is_reported_as_waiting_at_the_etcd_hook_while_the_first_one_drains(
+def test_deleted_machine_is_reported_as_waiting_for_its_etcd_hook_while_another_machine_drains(
     world: Simulation,
 ) -> None:
     faults.delete(world, "cp-2")
@@ -105,7 +105,7 @@ def test_deleting_machine_that_lacks_the_providers_pre_terminate_hook_blocks_oth
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 
-def test_deletion_blocked_by_etcd_quorum_is_reported_as_waiting_for_the_hook_if_events_are_unreadable(
+def test_deletion_is_reported_as_waiting_for_the_etcd_hook_even_if_events_cannot_be_listed(
     world: Simulation,
 ) -> None:
     etcd_faults.stop_etcd(world, "cp-3")
@@ -118,7 +118,7 @@ def test_third_party_deletion_hook_is_not_mistaken_for_the_providers_etcd_cleanu
     assert stages(world, 10 * MINUTE) == {}
 
 
-def test_machine_is_deleted_but_stays_an_etcd_member_if_the_etcd_hook_cannot_reach_a_peer(world: Simulation) -> None:
+def test_deleted_machine_leaves_its_etcd_member_behind_if_another_member_is_down(world: Simulation) -> None:
     machine = faults.named(world, "cp-1")
     etcd_faults.stop_etcd(world, "cp-2")
     assert stages(world, 2 * MINUTE) == {"cp-1": "etcd-hook"}

@@ -50,7 +50,7 @@ def test_machines_become_outdated_when_their_schematic_patches_infrastructure_or
     assert differences(observer.poll()) == {field}
 
 
-def test_first_poll_after_a_provider_upgrade_detects_a_change_to_the_v1beta1_only_image_factory_field() -> None:
+def test_first_poll_after_a_provider_upgrade_detects_a_change_to_the_new_image_factory_field() -> None:
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()
@@ -74,7 +74,7 @@ def test_upgrade_to_the_community_provider_is_detected_even_if_the_control_plane
     assert control_plane(poll(world, observer)).provider == COMMUNITY
 
 
-def test_control_plane_is_assumed_outdated_if_it_is_v1beta1_while_its_talos_configs_are_v1alpha3() -> None:
+def test_control_plane_is_assumed_outdated_if_its_talos_configs_still_have_the_old_api_version() -> None:
     world, observer = observed()
     world.at_v1beta1 = {"TalosControlPlane"}
     snapshot = observer.poll()

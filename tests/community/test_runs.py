@@ -25,7 +25,7 @@ def run(cluster: Cluster, **parameters: str) -> Run:
     return cluster.run(controlPlaneProvider=COMMUNITY, **parameters)
 
 
-def test_each_machine_delete_waits_for_a_permit_and_its_etcd_member_leaves_after_the_drain() -> None:
+def test_community_provider_deletes_each_machine_only_after_it_gets_a_permit() -> None:
     cluster = community("cp", "w")
     machines = cluster.machines(cluster.control_plane)
     cluster.advance(600)
@@ -42,7 +42,7 @@ def test_each_machine_delete_waits_for_a_permit_and_its_etcd_member_leaves_after
 
 
 @pytest.mark.parametrize(("enforce", "exit", "at_once"), [(True, 0, 1), (False, 3, 3)])
-def test_control_plane_machines_update_in_place_one_at_a_time_only_in_enforce_mode(
+def test_enforce_mode_limits_in_place_updates_of_the_control_plane_to_one_machine_at_a_time(
     enforce: bool, exit: int, at_once: int
 ) -> None:
     cluster = community(enforce=enforce)
@@ -83,7 +83,7 @@ def test_remediation_deletes_a_stuck_machine_even_if_it_has_a_pre_terminate_hook
 
 
 @pytest.mark.parametrize("flaw", ["no hook", "a peer is being cleaned up"])
-def test_stuck_machine_is_only_rebooted_if_the_provider_could_not_safely_remove_its_etcd_member(
+def test_stuck_machine_is_rebooted_but_not_deleted_if_its_etcd_member_cannot_be_removed_safely(
     flaw: str,
 ) -> None:
     cluster = broken_replacement()

@@ -31,7 +31,7 @@ def test_current_interface_is_backward_compatible_with_each_recorded_release(
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.stem)
-def test_removing_a_cli_flag_is_detected_as_the_only_breaking_change(release: Path) -> None:
+def test_compatibility_check_reports_a_removed_cli_flag_as_a_breaking_change(release: Path) -> None:
     released = {key: traits for key, traits in json.loads(release.read_text()).items() if key.startswith("cli")}
     root = root_command()
     export = root.commands["export"]

@@ -133,7 +133,7 @@ def test_rollout_permit_written_by_an_earlier_release_is_parsed_with_its_permit_
     assert gate.message.endswith("cp-2 is held: check storage does not pass (rebuilding) [check]")
 
 
-def test_revoked_worker_permit_stored_by_an_earlier_release_is_read_as_revoked() -> None:
+def test_revoked_worker_permit_stored_by_an_earlier_release_is_parsed_with_all_its_fields() -> None:
     gate, memory = parse_gate(stored("revoked")["RolloutPermit"]), ledger("revoked").progress
     assert [values(each, PERMIT) for each in gate.permits] == [
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
@@ -172,7 +172,7 @@ def test_revoked_permit_written_by_an_earlier_release_is_parsed_with_all_its_fie
     assert values(gate, "run overrides") == ("argo/run-1", ())
 
 
-def test_check_soak_and_approval_parameters_encoded_by_the_earlier_release_are_decoded() -> None:
+def test_run_parameters_written_by_an_earlier_release_keep_their_meaning() -> None:
     parameters = stored("parameters")
     ceph = "ceph.rook.io/v1", "CephCluster", "cephclusters", "object.status.ceph.health == 'HEALTH_OK'", "rook-ceph"
     query = 'sum(ceph_pg_clean{pool=~"data$"}) == bool sum(ceph_pg_total{pool=~"data$"})'

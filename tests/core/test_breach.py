@@ -106,7 +106,7 @@ def test_missing_replicas_must_be_seen_in_three_polls_before_they_fail_the_run()
     assert [v.exit for v in verdicts] == [None, None, Exit.REFUSED]
 
 
-def test_run_survives_two_short_periods_with_a_missing_machine_if_they_are_not_consecutive() -> None:
+def test_run_does_not_fail_if_a_machine_is_briefly_missing_on_two_separate_occasions() -> None:
     whole = snapshot(starting("w-4"), machine("w-5"), old("w-3"), at=after(20))
     verdicts = watch([*gap(0, 10), whole, *gap(30, 40, 50)], parameters(), WORKERS)
     assert all(v.exit is None for v in verdicts)
@@ -117,7 +117,7 @@ def test_run_polls_again_within_ten_seconds_while_a_replica_is_missing() -> None
 
 
 @pytest.mark.parametrize("limit", ["1", "2"])
-def test_missing_replicas_fail_the_run_under_rule_g5_only_if_they_exceed_the_budget(limit: str) -> None:
+def test_run_fails_only_if_more_replicas_are_missing_than_the_budget_allows_under_rule_g5(limit: str) -> None:
     verdict = last(gap(0, 15, 30), parameters(maxConcurrentUnavailable=limit), WORKERS)
     assert verdict.exit is (Exit.REFUSED if limit == "1" else None)
 

@@ -183,7 +183,7 @@ def instants(value: object) -> list[datetime]:
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_gap_between_two_pods_adds_at_most_five_minutes_to_the_timers_of_a_run(gap: int) -> None:
+def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap: int) -> None:
     """The five-minute cap applies to every stored duration, because the clocks of the old and the
     new pod may differ.
     """
@@ -202,7 +202,7 @@ def test_gap_between_two_pods_adds_at_most_five_minutes_to_the_timers_of_a_run(g
 
 
 @pytest.mark.parametrize("gap", GAPS)
-def test_persisted_run_state_survives_a_pod_restart_unchanged_except_for_pod_clock_timestamps(gap: int) -> None:
+def test_pod_restart_changes_no_saved_run_state_except_timestamps_from_the_pods_own_clock(gap: int) -> None:
     kept = lasting_part(remembered())
     again = resumed(kept, NOON, after(gap))
     for field in fields(RunState):
@@ -213,7 +213,7 @@ def test_persisted_run_state_survives_a_pod_restart_unchanged_except_for_pod_clo
 @pytest.mark.parametrize(
     ("gap", "anew"), [(0, False), (300, False), (301, True), (-1, False), (-30, False), (-31, True)]
 )
-def test_restarted_pod_distrusts_earlier_timestamps_after_a_long_gap_or_a_backward_clock_jump(
+def test_restarted_pod_measures_object_ages_from_zero_if_the_server_clock_may_have_jumped_meanwhile(
     gap: int, anew: bool
 ) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
@@ -223,7 +223,7 @@ def test_restarted_pod_distrusts_earlier_timestamps_after_a_long_gap_or_a_backwa
     assert bool(resumed(kept, NOON, after(gap)).silent_since) is not anew, "who was silent may have spoken meanwhile"
 
 
-def test_lease_stores_the_startup_progress_of_machines_that_are_not_ready_and_omits_healthy_ones() -> None:
+def test_lease_stores_startup_progress_only_for_machines_that_are_not_ready() -> None:
     """A healthy machine's lifecycle stage can be observed again after a restart; for other machines, the stage's start
     time would be lost.
     """

@@ -70,7 +70,7 @@ DEPLOYMENTS = {
 
 
 @pytest.mark.parametrize("strategy", DEPLOYMENTS, ids=str)
-def test_machine_deployment_strategy_must_replace_one_machine_without_surge(
+def test_preflight_refuses_a_machine_deployment_unless_it_replaces_one_machine_at_a_time_without_surge(
     strategy: tuple[str, int | str | None, int | str | None],
 ) -> None:
     seen = snapshot(*OLD, pools=(pool(CP), pool(WORKERS, strategy=Strategy(*strategy))))
@@ -129,14 +129,14 @@ def test_machine_deployment_with_no_replicas_and_no_machines_does_not_count_as_a
     assert bool(found(snapshot(*OLD, *machines, pools=(pool(CP), pool(WORKERS), extra)))) is rolls
 
 
-def test_machine_counts_as_starting_only_if_it_is_up_to_date_and_younger_than_the_timeout() -> None:
+def test_machine_does_not_count_as_starting_if_it_is_outdated_or_older_than_the_rollout_timeout() -> None:
     seen = make_poll(snapshot(), workersTimeout="60m")
     assert may_be_starting(starting("w-4", after(-3599)), seen)
     assert not may_be_starting(starting("w-4", after(-3600)), seen)
     assert not may_be_starting(old("w-4", created_at=NOON), seen)
 
 
-def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_shared_budget() -> None:
+def test_preflight_refuses_to_roll_out_control_plane_and_workers_together_if_they_share_a_budget() -> None:
     assert says(only(snapshot(*OLD), budgetScope="cluster"), "[shared-budget]", "--budget-scope scope")
     assert found(snapshot(*OLD), budgetScope="cluster", scope="workers") == found(snapshot(*OLD)) == []
     assert found(snapshot(*OLD[:3]), budgetScope="cluster") == []

@@ -56,7 +56,7 @@ def test_machine_keeps_its_last_known_availability_for_a_short_time_after_its_st
     assert (names(workers.available), workers.not_ready, workers.living) == ("w-1, w-2, w-3", (), 3)
 
 
-def test_cluster_wide_budget_sums_the_replicas_of_both_scopes() -> None:
+def test_cluster_wide_budget_sums_the_replicas_of_the_control_plane_and_the_workers() -> None:
     found = counted(*FIVE, budgetScope="cluster")
     assert {label: (counts.slots, counts.missing) for label, counts in found.items()} == {"cluster": (8, 3)}
 
@@ -85,7 +85,9 @@ def test_remediating_a_control_plane_machine_restarts_only_the_control_plane_tim
     assert rebooted.progress[WORKERS] == memory.progress[WORKERS]
 
 
-def test_each_budget_is_computed_only_once_per_poll(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_machines_are_counted_only_once_per_poll_for_each_unavailability_budget(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """All consumers of a poll share one machine count per budget, because counting thousands of machines is slow."""
     counted: list[str] = []
 

@@ -14,7 +14,7 @@ def test_every_rule_id_is_documented() -> None:
     assert set(get_args(RuleId)) == RULES
 
 
-def test_list_of_rules_that_need_several_polls_to_fire_includes_every_such_rule_in_the_code() -> None:
+def test_every_rule_that_needs_several_polls_to_fire_is_registered_in_the_rule_list() -> None:
     """A `Sustained` rule that is missing from the SUSTAINED list would never fire."""
     modules = [import_module(each.name) for each in pkgutil.walk_packages(core.__path__, "guards.core.")]
     defined = {each for module in modules for each in vars(module).values() if isinstance(each, Sustained)}

@@ -24,13 +24,13 @@ from tests.core.builders import (
 from tests.core.looks import last, rules, watch
 
 
-def test_completion_needs_three_healthy_polls_over_thirty_seconds() -> None:
+def test_step_succeeds_only_after_three_healthy_polls_that_span_thirty_seconds() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 15, 29, 30)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, None, Exit.DONE]
     assert verdicts[0].poll_within.total_seconds() == 10
 
 
-def test_step_succeeds_only_after_three_polls_show_a_finished_rollout_however_much_time_has_passed() -> None:
+def test_step_succeeds_only_after_three_polls_in_a_row_show_a_finished_rollout() -> None:
     verdicts = watch([snapshot(at=after(s)) for s in (0, 60, 61)], parameters(), CP)
     assert [v.exit for v in verdicts] == [None, None, Exit.DONE]
 
@@ -71,7 +71,7 @@ def test_old_machine_set_with_replicas_prevents_completion() -> None:
     assert "MachineSet x" in verdict.sentence
 
 
-def test_workers_step_never_completes_if_the_cluster_has_no_worker_pool() -> None:
+def test_workers_step_does_not_report_success_if_it_finds_no_worker_pool() -> None:
     looks = [snapshot(pools=(pool(CP),), at=after(s)) for s in (0, 20, 40)]
     assert last(looks, parameters(scope="workers"), WORKERS).exit is None
 
@@ -129,13 +129,13 @@ def test_run_fails_if_control_plane_replicas_change_while_it_is_running() -> Non
     assert rules(verdict) == {"replicas"}
 
 
-def test_rollout_strategy_change_during_a_run_fails_it_even_if_the_new_strategy_is_valid() -> None:
+def test_run_fails_if_a_pools_rollout_strategy_changes_even_to_another_valid_one() -> None:
     other = pool(CP, strategy=Strategy("RollingUpdate", "0", None), generation=2)
     verdict = last([snapshot(), snapshot(pools=(other, pool(WORKERS)), at=after(10))], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
 
 
-def test_spec_change_during_a_run_fails_it_if_the_cluster_has_the_hold_annotation() -> None:
+def test_run_fails_if_the_spec_changes_while_the_cluster_has_the_hold_annotation() -> None:
     held, new = replace(CLUSTER, marks={"capi-rollout/hold": "disk swap"}), (pool(CP, generation=2), pool(WORKERS))
     verdict = last([snapshot(), snapshot(pools=new, cluster=held, at=after(10))], parameters(), CP)
     assert verdict.exit is Exit.REFUSED

@@ -36,7 +36,7 @@ def overlap(at: datetime = NOON, **changes: object) -> Snapshot:
     return snapshot(deleting("cp-2", since=NOON), new(**changes), old("cp-3"), at=at)
 
 
-def test_run_continues_and_logs_rule_g3_while_one_control_plane_machine_starts_and_another_is_deleting() -> None:
+def test_run_tolerates_one_control_plane_machine_starting_while_another_is_being_deleted() -> None:
     verdict = last([overlap()], parameters(), CP)
     assert verdict.exit is None
     assert "G3" in rules(verdict)
@@ -58,13 +58,13 @@ def test_run_fails_if_a_starting_and_a_deleting_control_plane_machine_overlap_be
     [{"node": ""}, {"pool": "", "foreign": "has no owner"}],
     ids=["no-node", "stranger"],
 )
-def test_run_fails_if_a_machine_is_deleted_while_the_new_one_is_orphaned_or_has_no_node(
+def test_run_fails_if_a_second_machine_is_deleted_while_the_first_replacement_has_no_node_or_no_owner(
     wrong: dict[str, object],
 ) -> None:
     assert last([overlap(**wrong)], parameters(), CP).exit is Exit.REFUSED
 
 
-def test_budget_tolerates_an_outdated_machine_starting_during_a_deletion_only_if_it_is_the_newest() -> None:
+def test_starting_machine_may_overlap_with_a_deletion_even_if_a_commit_has_already_outdated_it() -> None:
     """A commit may have made the new machine outdated between its creation and the first poll that saw the overlap."""
     behind = {"outdated": ("version",)}
     assert last([overlap(**behind)], parameters(), CP).exit is None
@@ -106,7 +106,7 @@ def test_run_fails_if_three_control_plane_machines_are_down_and_the_budget_is_tw
     ],
     ids=["none is deleting", "three are down", "workers"],
 )
-def test_run_fails_if_two_machines_are_down_other_than_in_a_normal_control_plane_transition(
+def test_two_down_machines_fail_the_run_unless_they_are_a_deleting_and_a_starting_control_plane_machine(
     machines: tuple[Machine, ...],
 ) -> None:
     """The real provider produces the two control-plane cases when Nodes are slow to become Ready."""
@@ -114,7 +114,7 @@ def test_run_fails_if_two_machines_are_down_other_than_in_a_normal_control_plane
     assert (verdict.exit, rules(verdict)) == (Exit.REFUSED, {"G2"})
 
 
-def test_two_workers_down_fail_the_run_even_while_two_control_plane_machines_are_allowed_to_be_down() -> None:
+def test_tolerance_for_two_control_plane_machines_being_down_does_not_extend_to_workers() -> None:
     seen = snapshot(deleting("cp-2", since=NOON), new(), old("cp-3"), deleting("w-1"), down("w-2"), old("w-3"))
     verdict = last([seen], parameters(), CP)
     assert verdict.exit is Exit.REFUSED
@@ -122,19 +122,19 @@ def test_two_workers_down_fail_the_run_even_while_two_control_plane_machines_are
     assert "control-plane:" not in verdict.sentence
 
 
-def test_run_does_not_fail_while_a_new_machine_is_starting_and_the_next_one_is_deleting() -> None:
+def test_run_tolerates_one_control_plane_machine_being_deleted_while_another_is_starting() -> None:
     looks = [overlap(at=after(second)) for second in (0, 20, 40, 60)]
     assert all(verdict.exit is None for verdict in watch(looks, parameters(), CP))
 
 
-def test_next_poll_is_due_when_the_overlap_of_a_starting_and_a_deleting_machine_stops_being_allowed() -> None:
+def test_run_polls_again_when_the_grace_period_for_two_overlapping_replacements_ends() -> None:
     verdict = last([overlap(at=after(113))], parameters(), CP)
     assert verdict.poll_within.total_seconds() == 7
     assert any("allowed until 12:02:00 UTC" in f.text for f in verdict.findings)
 
 
 @pytest.mark.parametrize(("began", "code"), [(-3_600, Exit.REFUSED), (-10_800, None)])
-def test_slow_starting_machine_that_predates_the_run_counts_against_the_unavailability_budget(
+def test_run_fails_if_a_machine_is_deleted_while_one_created_before_the_run_is_still_starting(
     began: float, code: Exit | None
 ) -> None:
     """The machine takes two hours to get a Node, each stage within the timeout.

@@ -46,7 +46,7 @@ def pair(second: float, *, generation: int = 1, third: Machine | None = None, **
     ],
     ids=["second-commit", "larger-commit", "revert", "both"],
 )
-def test_new_commit_does_not_change_how_long_one_machine_may_be_starting_while_another_is_deleting(
+def test_new_commit_does_not_reset_the_grace_period_for_two_control_plane_machines_being_down(
     starting: dict[str, object], third: Machine, restart: bool
 ) -> None:
     run = Step().see(pair(1))
@@ -73,14 +73,14 @@ def test_restarted_run_fails_if_two_control_plane_machines_have_been_down_for_an
     assert run.last.exit is Exit.REFUSED
 
 
-def test_brief_overlap_of_a_starting_and_a_deleting_machine_is_tolerated_even_after_a_new_commit() -> None:
+def test_new_commit_does_not_stop_the_run_from_briefly_tolerating_one_starting_and_one_deleting_machine() -> None:
     run = Step().see(make_poll(-5, old("cp-2"), new(**COMMITTED), old("cp-3"), generation=2))
     assert run.see(pair(1, generation=2, **COMMITTED)).last.exit is None
     assert run.see(pair(121, generation=2, **COMMITTED)).last.exit is Exit.REFUSED
 
 
 @pytest.mark.parametrize("age", [after(-599), NOON, after(-1)])
-def test_starting_outdated_machine_gets_no_grace_period_if_a_newer_machine_exists(
+def test_run_fails_if_a_machine_is_deleted_while_an_outdated_one_that_is_not_the_newest_is_starting(
     age: object,
 ) -> None:
     younger = machine("cp-3", created_at=age)
@@ -120,7 +120,7 @@ def test_run_does_not_tolerate_deleting_the_next_machine_while_the_new_one_is_st
         assert run.see(pair(120, **born)).last.exit is Exit.REFUSED
 
 
-def test_second_new_machine_does_not_extend_the_time_for_which_two_machines_may_be_down() -> None:
+def test_another_new_machine_does_not_restart_the_grace_period_for_two_machines_being_down() -> None:
     """The grace period does not restart even if the API server's clock jumps back, so that the deletion appears to have
     just begun.
     """
@@ -137,7 +137,7 @@ def test_second_new_machine_does_not_extend_the_time_for_which_two_machines_may_
 
 
 @pytest.mark.parametrize("change", [{"uid": "uid-another"}, {"name": "cp-9", "uid": "uid-cp-9"}], ids=str)
-def test_only_the_recorded_starting_control_plane_machine_may_be_not_ready_while_another_is_deleted(
+def test_only_the_new_control_plane_machine_may_be_not_ready_while_an_old_one_is_being_deleted(
     change: dict[str, object],
 ) -> None:
     """The not-Ready machine is neither up to date nor the newest, so it could be tolerated only if mistaken for the
@@ -176,7 +176,7 @@ def test_run_fails_if_a_deleting_and_a_starting_control_plane_machine_overlap_fo
     [({"updating": "annotation update-in-progress is set"}, "G2"), ({"unmet": ("StorageSettled is False",)}, "G5")],
     ids=str,
 )
-def test_machine_that_is_updating_or_lacks_a_required_condition_may_not_overlap_with_a_deletion(
+def test_in_place_update_violates_the_budget_while_another_control_plane_machine_is_being_deleted(
     why: dict[str, object], rule: str
 ) -> None:
     """The machine has been Ready for a month, so it does not qualify for the exception for never-Ready machines."""

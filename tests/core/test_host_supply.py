@@ -87,7 +87,7 @@ def test_host_availability_is_unknown_if_the_only_spare_host_is_still_being_clea
     assert unmet(dead="w-1", releasing="a") == ["unknown host-power/w-1"]
 
 
-def test_spare_host_does_not_satisfy_the_precondition_if_a_power_fault_would_block_a_machines_deletion() -> None:
+def test_host_power_fault_that_blocks_deletion_fails_the_precondition_even_with_a_spare_host() -> None:
     assert unmet(dead="w-1", free="a", problem=replace(BROKEN, blocks_deletion=True)) == ["failed host-power/w-1"]
 
 
@@ -98,7 +98,7 @@ def test_one_spare_host_is_not_counted_for_two_pools() -> None:
     assert unmet(dead="w-1 cp-1", free="a b", misfit="a") == ["failed host-power/w-1"], "the control plane may take b"
 
 
-def test_host_with_a_waived_fault_does_not_use_up_a_spare_host() -> None:
+def test_faulty_host_needs_no_spare_if_the_user_has_waived_its_fault() -> None:
     assert unmet(dead="w-1 w-2", free="a", waivers=("host-power/w-1",)) == ["failed host-power/w-1"]
 
 
@@ -112,7 +112,7 @@ def test_precondition_fails_if_another_pending_machine_could_take_the_host_that_
     assert unmet(waiting=(wants("cp-1"),)) == []
 
 
-def test_precondition_passes_if_two_machines_want_the_same_host_but_one_can_use_another_free_host() -> None:
+def test_precondition_passes_if_a_spare_host_lets_two_competing_machines_each_get_a_host() -> None:
     assert unmet(waiting=(wants("w-1 w-2"),), free="a") == []
     assert unmet(waiting=(wants("w-1 a"),), free="a", misfit="a") == []
     two = wants("w-1 w-2"), wants("w-1 w-2", "second")
@@ -150,7 +150,7 @@ def test_replacement_in_progress_is_not_mistaken_for_a_shortage_of_hosts(
     assert unmet(**world, dead="w-3") == ["failed host-power/w-3"]
 
 
-def test_host_precondition_passes_although_a_reverted_commit_left_a_machine_that_never_got_a_host() -> None:
+def test_host_precondition_passes_although_an_outdated_machine_is_still_waiting_for_a_host() -> None:
     stuck = replace(NEWCOMER, outdated=("template",))
     assert unmet(machines=(stuck, *OLD[1:]), free="w-1", waiting=(wants("", machine="w-4"),)) == []
 

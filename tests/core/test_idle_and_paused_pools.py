@@ -88,12 +88,12 @@ def test_machine_lost_in_a_pool_that_is_not_rolling_out_still_counts_against_the
     assert rules(last(polls, parameters(), WORKERS)) == {rule}
 
 
-def test_machine_that_starts_after_a_scale_up_has_finished_counts_against_the_unavailability_budget() -> None:
+def test_new_not_ready_machine_counts_against_the_budget_once_the_pools_scale_up_is_complete() -> None:
     polls = [make_poll(0, 1, A), make_poll(10, 2, A, B, generation=2), make_poll(20, 2, A, starting("c"), generation=2)]
     assert rules(last(polls, parameters(), WORKERS)) == {"G2"}
 
 
-def test_run_rereads_the_cluster_before_failing_on_a_machine_deletion_that_may_be_a_scale_down() -> None:
+def test_run_rereads_the_cluster_instead_of_failing_if_a_deletion_may_be_a_scale_down() -> None:
     verdict = last(
         [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS
     )
@@ -127,13 +127,13 @@ def test_run_checks_the_rollout_strategy_of_an_idle_pool_once_its_machines_becom
     assert verdict("2") == set(), "the same commit corrected the strategy"
 
 
-def test_replica_change_fails_the_run_once_the_pools_rollout_has_begun() -> None:
+def test_run_fails_if_a_pools_replica_count_changes_during_its_rollout() -> None:
     polls = [make_poll(0, 2, A, B), make_poll(10, 2, old("a"), B, generation=2), make_poll(20, 3, B, C, generation=3)]
     assert rules(last(polls, parameters(maxConcurrentUnavailable="2"), WORKERS)) == {"replicas"}
 
 
 @pytest.mark.parametrize(("machine_of_it", "refused"), [(A, True), (old("a"), False)], ids=["scaled", "new template"])
-def test_after_a_failed_run_a_new_run_may_start_if_the_template_changed_but_not_if_the_pool_only_scaled(
+def test_failed_run_still_blocks_new_runs_after_scaling_but_not_after_a_template_change(
     machine_of_it: Machine, refused: bool
 ) -> None:
     failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())

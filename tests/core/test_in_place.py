@@ -114,7 +114,7 @@ def test_run_completes_only_after_the_last_in_place_update_has_settled(
         (down("w-1", update_changed_at=after(-2 * HOUR)), Decision.UNHEALTHY),
     ],
 )
-def test_preflight_sees_a_rollout_in_progress_during_and_shortly_after_an_in_place_update(
+def test_preflight_treats_an_ongoing_or_just_finished_in_place_update_as_a_rollout_in_progress(
     first: Machine, decision: Decision
 ) -> None:
     assert start(workers(0, first)).decision is decision
@@ -149,7 +149,7 @@ def test_machine_counts_as_updated_only_if_updated_during_this_run_and_ready_aga
     assert run.memory.updated_machines == 1
 
 
-def test_failed_update_is_reported_at_once_and_in_the_timeout_message() -> None:
+def test_failed_in_place_update_is_reported_immediately_and_again_when_the_step_times_out() -> None:
     failed = updating("w-1", updating="InPlaceUpdateFailed: hook failed", update_failed=True)
     first, last = step().see(workers(0, failed), workers(2 * HOUR, failed)).verdicts
     assert (first.exit, last.exit) == (None, Exit.TIMED_OUT)
@@ -167,7 +167,7 @@ def test_timeout_message_says_what_a_stuck_in_place_update_is_waiting_for(hung: 
     assert awaited in last.sentence
 
 
-def test_suggested_pause_commands_include_the_cluster_only_during_an_in_place_update() -> None:
+def test_pausing_the_whole_cluster_is_suggested_only_during_an_in_place_update() -> None:
     def pauses_cluster(seen: Snapshot) -> bool:
         return any("""cluster homelab --type merge -p '{"spec":{"paused":true}}'""" in c for c in pause_commands(seen))
 

@@ -99,7 +99,7 @@ def test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_
     assert Exit.DONE not in [verdict.exit for verdict in watch(looks, parameters(), WORKERS)]
 
 
-def test_preflight_assumes_a_rollout_if_a_pools_state_cannot_be_determined() -> None:
+def test_preflight_lets_the_run_proceed_if_it_cannot_tell_whether_a_pool_is_up_to_date() -> None:
     """If a resource kind is forbidden or unknown, preflight decides `roll`; it never reports `converged` or exits with
     code 77.
     """
@@ -120,7 +120,7 @@ def test_success_is_reported_only_after_relisting_every_resource_kind() -> None:
     assert last([*looks, snapshot(at=after(60))], parameters(), CP).exit is Exit.DONE
 
 
-def test_step_does_not_succeed_if_its_last_uncached_poll_still_finds_an_outdated_machine() -> None:
+def test_step_keeps_running_if_a_fresh_list_shows_an_outdated_machine_that_the_cache_missed() -> None:
     looks = [replace(snapshot(at=after(s)), whole=False) for s in (0, 10, 20, 30, 40)]
     outdated = snapshot(old("cp-1"), machine("cp-2"), machine("cp-3"), at=after(50))
     assert last([*looks, outdated], parameters(), CP).exit is None
@@ -231,7 +231,7 @@ def unread(second: float, *names: str, **more: dict[str, object]) -> Snapshot:
 
 @pytest.mark.parametrize("names", [NAMES, ("cp-2", "cp-3"), ("w-1",)], ids=len)
 @pytest.mark.parametrize("before", [True, False], ids=["seen-before", "first-look"])
-def test_unreadable_machine_conditions_after_a_cluster_api_upgrade_are_tolerated_for_ten_minutes(
+def test_run_times_out_if_machine_conditions_stay_unreadable_for_ten_minutes(
     names: tuple[str, ...], before: bool
 ) -> None:
     run = Step().see(*([make_poll(0)] if before else []), *(unread(s, *names) for s in (10, 100, 300, 609)))
@@ -253,7 +253,7 @@ def test_machine_without_any_status_condition_counts_against_the_unavailability_
     assert run.last.exit is Exit.REFUSED
 
 
-def test_run_continues_once_conditions_are_readable_again() -> None:
+def test_run_does_not_fail_if_machine_conditions_are_unreadable_for_a_few_minutes() -> None:
     run = Step().see(
         make_poll(0),
         unread(10, *NAMES),
@@ -302,7 +302,7 @@ def test_run_lists_all_objects_again_before_it_fails_because_a_pool_has_too_many
     assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 
-def test_workers_step_waits_for_an_outdated_control_plane_except_in_a_workers_only_run() -> None:
+def test_workers_step_ignores_an_outdated_control_plane_only_in_a_workers_only_run() -> None:
     done = [snapshot(at=after(second)) for second in (0, 20, 40)]
     assert last(done, parameters(), WORKERS).exit is Exit.DONE
     rolling = (old("cp-1"), machine("cp-2"), machine("cp-3"))

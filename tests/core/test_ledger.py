@@ -49,7 +49,7 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
     [(1, 1, True), (1, 2, True), (25, 1, True), (24, 2, False), (25, 2, False)],
     ids=["today", "today-new-generation", "same-generation", "a-day-ago", "neither"],
 )
-def test_remediation_stops_counting_towards_the_limit_once_a_day_has_passed_and_the_spec_has_changed(
+def test_remediation_counts_towards_max_remediations_until_it_is_a_day_old_and_the_spec_has_changed(
     hours: float, generation: int, counts: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
@@ -69,7 +69,7 @@ def test_remediation_stops_counting_towards_the_limit_once_a_day_has_passed_and_
     ],
     ids=["for-ever-done", "machine-is-there", "today", "same-generation", "open", "refused-today", "refused-a-day-ago"],
 )
-def test_old_remediation_record_is_dropped_from_the_lease_only_when_it_is_no_longer_needed(
+def test_remediation_record_is_dropped_once_its_machine_is_gone_and_it_no_longer_uses_up_the_budget(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
     ledger = LeaseState(acts=(replace(ACT, state=state),))
@@ -89,7 +89,7 @@ def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_m
     assert refusals(LeaseState(acts=(*refused, done)), "uid-w-1") == (refused[0],)
 
 
-def test_planned_reboot_or_delete_cannot_be_removed_from_the_lease_once_its_request_was_sent() -> None:
+def test_record_of_a_reboot_or_delete_cannot_be_withdrawn_once_the_request_was_sent() -> None:
     ledger = with_act(LeaseState(), ACT)
     assert withdrawn(ledger, ACT).acts == ()
     with pytest.raises(AssertionError):

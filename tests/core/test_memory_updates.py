@@ -36,7 +36,7 @@ def at(second: float, *machines: Machine, **facts: object) -> Snapshot:
     return replace(snapshot(*machines, at=after(second)), **facts)  # type: ignore[arg-type]
 
 
-def test_only_machines_down_at_the_first_poll_are_recorded_as_down_before_the_run() -> None:
+def test_run_state_records_which_machines_were_already_down_at_the_first_poll() -> None:
     """Starting and deleting machines are not recorded as down before the run, because the run supervises them.
 
     Only the first poll counts.
@@ -115,7 +115,7 @@ def test_run_state_keeps_the_cluster_uid_and_the_pools_that_the_first_poll_saw()
     assert {pin.name for pin in memory.pinned.values()} == {"homelab-cp", "homelab-workers"}
 
 
-def test_run_that_starts_in_an_api_outage_records_which_machines_are_down_once_the_outage_ends() -> None:
+def test_run_that_starts_during_an_api_outage_records_the_down_machines_after_the_outage() -> None:
     """A run may begin during an outage, when no machine's state is known."""
     dark = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     memory = advance(RunState(started_at=NOON), dark, parameters()).memory

@@ -119,5 +119,5 @@ def test_stall_notification_includes_the_findings_that_block_remediation() -> No
     assert message.text.endswith("waiting. held [R-hold] a stranger [G6]")
 
 
-def test_deduplication_id_of_the_final_notification_ignores_the_end_of_a_long_status_message() -> None:
+def test_final_notifications_that_differ_only_at_the_end_of_a_long_message_get_the_same_id() -> None:
     assert len({last_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1

@@ -31,7 +31,7 @@ def test_control_plane_budget_violation_fails_a_workers_run(names: tuple[str, ..
     assert verdict.sentence.startswith("control-plane: ")
 
 
-def test_control_plane_run_alerts_at_once_if_too_many_workers_are_down_but_finishes_before_it_fails() -> None:
+def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_workers_are_down() -> None:
     seen = snapshot(*ROLLING_CP, *TWO_WORKERS)
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None
@@ -45,7 +45,7 @@ def test_control_plane_run_alerts_at_once_if_too_many_workers_are_down_but_finis
 
 
 @pytest.mark.parametrize(("enforce", "outdated"), [("true", ("version",)), ("false", ())], ids=["held", "idle"])
-def test_control_plane_only_run_succeeds_although_workers_are_down_outside_a_rollout(
+def test_control_plane_only_run_ignores_down_workers_whose_pool_is_not_rolling_out(
     enforce: str, outdated: tuple[str, ...]
 ) -> None:
     workers = [replace(each, outdated=outdated) for each in (down("w-1"), down("w-2"), machine("w-3"))]

@@ -71,7 +71,7 @@ def test_machine_last_seen_healthy_does_not_count_as_down_while_an_api_outage_hi
     [(UID, -60, True), (UID, -59, False), (UID, None, False), ("uid-w-2", -60, False)],
     ids=["as old as the last good look", "newer", "never", "another machine's"],
 )
-def test_api_outage_exempts_a_starting_machine_from_the_budget_until_it_reports_a_newer_status(
+def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_its_status_is_updated(
     starting: str, reported: float | None, explained: bool
 ) -> None:
     memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
@@ -90,7 +90,7 @@ def test_api_outage_exempts_a_starting_machine_from_the_budget_until_it_reports_
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
-def test_only_machines_that_were_available_before_an_api_outage_are_exempt_from_the_budget_during_it(
+def test_machine_does_not_count_as_down_during_an_api_outage_if_it_was_available_before(
     created: datetime, memory: RunState, explained: bool
 ) -> None:
     assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
@@ -131,13 +131,13 @@ def test_starting_machine_with_stale_status_is_exempt_from_the_budget_just_after
     ],
     ids=["Ready", "not Ready", "stale and was Ready", "stale and was not", "unread", "unread and stale"],
 )
-def test_machine_counts_as_ready_from_its_last_known_state_only_if_its_status_is_stale(
+def test_machine_with_a_stale_status_keeps_its_last_known_readiness(
     seen: Machine, was_ready: bool, ready: bool
 ) -> None:
     assert counts_as_ready(seen, Poll(snapshot(seen), replace(WELL, seen={UID: was_ready}), parameters())) is ready
 
 
-def test_machine_with_an_unmet_required_condition_is_still_exempt_from_the_budget_during_an_api_outage() -> None:
+def test_api_outage_exempts_a_machine_from_the_budget_even_if_it_lacks_a_required_condition() -> None:
     unmet = {"unmet": ("StorageSettled is False",)}
     assert not is_available(machine("w-1", **unmet))
     assert explained_by_outage(stale("w-1", **unmet), WELL)

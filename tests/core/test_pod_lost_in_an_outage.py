@@ -40,7 +40,7 @@ def test_pod_that_starts_during_an_api_outage_does_not_fail_the_run_over_stale_m
 
 
 @pytest.mark.parametrize(("ready", "code"), [(Ready.TRUE, None), (Ready.FALSE, Exit.REFUSED)])
-def test_not_ready_machine_counts_against_the_budget_only_once_the_workload_api_is_reachable_again(
+def test_machine_that_is_still_not_ready_after_a_workload_api_outage_counts_against_the_budget(
     ready: Ready, code: Exit | None
 ) -> None:
     step = next_pod().see(dark(150, JOINED, NEXT, old("cp-3")))
@@ -59,14 +59,14 @@ def test_not_ready_machine_counts_against_the_budget_only_once_the_workload_api_
     ],
     ids=["it was Ready", "it has no Node", "a third is down", "the provider has not moved on", "two have joined"],
 )
-def test_run_fails_during_an_api_outage_if_more_machines_are_down_than_in_a_normal_replacement(
+def test_run_fails_during_an_api_outage_if_a_normal_replacement_cannot_explain_the_down_machines(
     before: Machine, now: tuple[Machine, ...]
 ) -> None:
     assert rules(next_pod(before).see(dark(150, *now)).last) == {"G2"}
 
 
 @pytest.mark.parametrize(("node", "code"), [("node", None), ("", Exit.REFUSED)])
-def test_pod_restarted_during_a_workload_api_outage_does_not_count_a_new_worker_with_a_node_as_down(
+def test_pod_that_restarts_during_an_api_outage_does_not_mistake_a_joined_worker_for_a_down_one(
     node: str, code: Exit | None
 ) -> None:
     new = starting("w-4", after(-600))

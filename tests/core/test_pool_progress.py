@@ -50,7 +50,7 @@ def test_message_about_an_unfinished_pool_groups_its_machines_as_deleting_not_re
     assert said(machine("w-1")) == ""
 
 
-def test_progress_message_quotes_a_failing_etcd_condition_but_omits_it_when_a_machine_is_down() -> None:
+def test_progress_message_quotes_a_failing_etcd_condition_unless_a_down_machine_explains_it() -> None:
     etcd = "EtcdClusterHealthyCondition is False: 2 members"
     control_plane = pool(CP, held_up=(etcd,))
     waiting = "TalosControlPlane homelab-cp: 1 outdated (cp-1)"

@@ -73,7 +73,7 @@ def test_preflight_warns_about_storage_if_the_workers_have_no_readiness_gate_or_
 
 
 @pytest.mark.parametrize("machines", [OLD_CP, ()], ids=["roll", "converged"])
-def test_preflight_mentions_that_there_are_no_machine_deployments_unless_the_run_is_control_plane_only(
+def test_preflight_mentions_missing_machine_deployments_only_if_the_run_includes_workers(
     machines: tuple,
 ) -> None:  # type: ignore[type-arg]
     seen = snapshot(*machines, pools=(pool(CP),))
@@ -81,12 +81,12 @@ def test_preflight_mentions_that_there_are_no_machine_deployments_unless_the_run
     assert "no MachineDeployments" not in ask(seen, scope="control-plane").sentence
 
 
-def test_workers_only_run_finds_nothing_to_roll_out_even_if_the_cluster_has_no_control_plane_object() -> None:
+def test_preflight_of_a_workers_only_run_does_not_need_a_control_plane_object() -> None:
     assert ask(snapshot(pools=(pool(WORKERS),)), scope="workers").decision is Decision.CONVERGED
 
 
 @pytest.mark.parametrize(("age", "decision"), [(29, Decision.ROLL), (30, Decision.CONVERGED)])
-def test_preflight_treats_a_rollout_as_unfinished_if_a_machine_became_ready_under_30_seconds_ago(
+def test_preflight_treats_a_rollout_as_finished_only_once_all_machines_have_been_ready_for_30_seconds(
     age: int, decision: Decision
 ) -> None:
     fresh = machine("cp-1", ready_since=after(-age))
@@ -125,12 +125,12 @@ def test_preflight_decisions_follow_their_order_of_precedence(case: str) -> None
 
 
 @pytest.mark.parametrize("replicas", [5, 2])
-def test_machine_count_that_differs_from_replicas_is_reported_as_scaling(replicas: int) -> None:
+def test_preflight_reports_a_pool_as_scaling_if_its_machine_count_differs_from_its_replicas(replicas: int) -> None:
     ending = ask(snapshot(pools=with_cp(replicas=replicas)))
     assert (ending.decision, ending.exit) == (Decision.SCALING, Exit.DONE)
 
 
-def test_machine_down_outside_a_rollout_is_reported_as_unhealthy() -> None:
+def test_preflight_refuses_the_cluster_as_unhealthy_if_a_machine_is_down_and_nothing_is_rolling_out() -> None:
     ending = ask(snapshot(down("w-1"), machine("w-2"), machine("w-3")))
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
     assert "w-1" in ending.sentence
@@ -147,7 +147,7 @@ MORE_THAN_THAT = {
 
 
 @pytest.mark.parametrize("machines", MORE_THAN_THAT.values(), ids=MORE_THAN_THAT)
-def test_preflight_reports_an_up_to_date_pool_with_extra_or_missing_machines_as_scaling_or_unhealthy(
+def test_preflight_starts_no_rollout_for_an_up_to_date_pool_with_extra_or_missing_machines(
     machines: tuple,
 ) -> None:  # type: ignore[type-arg]
     assert ask(snapshot(*machines)).decision in (Decision.SCALING, Decision.UNHEALTHY)
@@ -233,7 +233,7 @@ ACCEPTED: dict[str, tuple[Snapshot, dict[str, object]]] = {
 
 
 @pytest.mark.parametrize("case", ACCEPTED)
-def test_preflight_passes_if_the_configuration_is_safe_or_is_unsafe_only_outside_the_runs_scope(case: str) -> None:
+def test_preflight_starts_the_rollout_if_the_pools_that_the_run_covers_are_configured_safely(case: str) -> None:
     seen, changes = ACCEPTED[case]
     ending = ask(seen, **changes)
     assert (ending.decision, ending.exit) == (Decision.ROLL, Exit.DONE), ending.sentence
@@ -279,7 +279,7 @@ def with_check(timeout: timedelta | None, *machines: str) -> Snapshot:
     return replace(snapshot(*OLD_CP, *OLD_WORKERS), health_checks=(HealthCheck("boot", timeout, machines),))
 
 
-def test_preflight_refuses_a_run_if_a_machine_health_check_would_remediate_sooner_than_the_run_itself() -> None:
+def test_preflight_refuses_a_run_if_a_machine_health_check_would_preempt_the_runs_own_remediation() -> None:
     acting = {"maxRemediations": "1"}
     early = ask(with_check(timedelta(minutes=29), "w-1", "w-9"), **acting).sentence
     assert says(early, "[health-check]", "MachineHealthCheck boot", "29m", "(30m)")
@@ -314,7 +314,7 @@ def test_scale_down_combined_with_a_version_change_does_not_violate_the_budget()
     assert "[G1]" in ask(snapshot(*five, pools=(pool(CP), replace(workers, replicas=4)))).sentence
 
 
-def test_preflight_passes_if_the_control_plane_and_the_workers_are_each_finishing_their_last_replacement() -> None:
+def test_preflight_lets_a_run_start_while_both_pools_are_replacing_their_last_machine() -> None:
     """Both pools are on their last replacement when a run is stopped near the end of a rollout of both and then
     resubmitted.
     """

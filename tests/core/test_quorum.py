@@ -127,7 +127,7 @@ def test_leader_that_is_not_a_member_forbids_remediation() -> None:
     assert {finding.rule for finding in why_not_lose(cps[0], cps[1:], told)} == {"Q-leader"}
 
 
-def test_machine_without_a_node_is_not_remediated_if_an_etcd_member_matches_no_other_machine() -> None:
+def test_machine_without_a_node_is_not_remediated_if_an_unidentified_etcd_member_could_be_its_own() -> None:
     assert doubts(node="") == {"Q-unmatched"}
     cps = machines(3)
     told = etcd(cps, ("absent", "healthy", "healthy"))

@@ -184,7 +184,7 @@ def test_machine_that_is_no_longer_an_etcd_member_may_be_remediated_if_two_healt
     assert is_member(told.cps[0], told.cps[1:], told.views()) is False
 
 
-def test_machine_that_left_etcd_is_not_remediated_while_a_peer_is_unresponsive() -> None:
+def test_machine_that_left_etcd_is_not_remediated_while_another_etcd_member_does_not_answer() -> None:
     told = Told(machines(5), healthy(5, without=[0]), frozenset({3}))
     assert rules(told)
     assert is_member(told.cps[0], told.cps[1:], told.views()) is None

@@ -59,7 +59,7 @@ CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
 
 
 @pytest.mark.parametrize(("told", "rule", "words"), CASES.values(), ids=CASES)
-def test_message_explains_which_machine_and_etcd_state_made_a_quorum_rule_forbid_remediation(
+def test_refusal_to_remediate_names_the_machine_and_the_etcd_state_that_put_quorum_at_risk(
     told: Told, rule: str, words: tuple[str, ...]
 ) -> None:
     found = why_not_lose(told.cps[0], told.cps[1:], told.views())

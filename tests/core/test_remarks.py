@@ -38,7 +38,7 @@ def test_healthy_cluster_or_normal_rollout_produces_no_informational_findings() 
     assert said(snapshot()) == said(snapshot(old("w-1"), down("w-2"), deleting("w-3"))) == []
 
 
-def test_message_names_both_machines_and_the_deadline_when_one_starts_while_another_is_deleted() -> None:
+def test_message_names_the_starting_and_the_deleting_machine_and_until_when_both_may_be_down() -> None:
     pair = (deleting("cp-2", since=NOON), old("cp-3"))
     new = down("cp-4", created_at=NOON)
     (line,) = said(snapshot(*pair, new, at=after(30)))
@@ -80,7 +80,7 @@ def test_orphaned_and_surplus_machines_are_reported_as_informational_findings_un
     assert said(snapshot(*four[:3], deleting("w-0"))) == [], "it is on its way out"
 
 
-def test_run_logs_a_paused_pool_or_a_changed_spec_as_information() -> None:
+def test_run_logs_an_informational_message_when_a_pool_is_paused_or_its_spec_changes() -> None:
     paused = pool(WORKERS, generation=2, paused=("MachineSet x",))
     notes = replace(snapshot(pools=(pool(CP), paused)), notes=("read at v1beta1",), taken_at=after(9))
     pause, note, commit = said(snapshot(), notes)
@@ -90,7 +90,7 @@ def test_run_logs_a_paused_pool_or_a_changed_spec_as_information() -> None:
     assert said(snapshot(cluster=replace(CLUSTER, paused=True)))[0].startswith("Cluster homelab is paused")
 
 
-def test_run_without_remediation_logs_a_machine_health_check_whose_startup_timeout_is_too_short() -> None:
+def test_short_machine_health_check_startup_timeout_is_only_logged_if_remediation_is_off() -> None:
     """With remediation enabled, preflight refuses the run instead of reporting an informational finding."""
     hasty = replace(snapshot(), health_checks=(HealthCheck("boot", timedelta(minutes=5), ("w-1",)),))
     assert [line.partition(":")[0] for line in said(hasty)] == ["MachineHealthCheck boot"]

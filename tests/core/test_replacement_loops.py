@@ -66,7 +66,7 @@ def test_progress_timeout_restarts_when_a_new_machine_is_deleted_by_hand_and_rec
 
 
 @pytest.mark.parametrize("event", ["Ready", "commit", "new MachineSet", "remediation", None])
-def test_run_resets_its_count_of_failed_machine_replacements_when_the_rollout_makes_real_progress(
+def test_count_of_failed_machine_replacements_is_reset_by_progress_such_as_a_ready_machine(
     event: str | None,
 ) -> None:
     step = Step(scope=WORKERS).see(*loop(LIVES["no node"], 5))

@@ -13,7 +13,7 @@ from tests.core.builders import NOON, deleting, down, machine, old, parameters, 
 FOUND = (Finding("G6", "one too many"),)
 
 
-def test_poll_logs_counts_then_findings_then_the_status_message() -> None:
+def test_poll_logs_the_machine_counts_then_its_findings_then_the_status_message() -> None:
     assert lines(Verdict(None, "waiting", FOUND, counts=("workers: 2/3",))) == [
         "workers: 2/3",
         *FOUND,

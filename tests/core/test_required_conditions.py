@@ -23,7 +23,7 @@ UNMET = ("StorageSettled is missing",)
         ("control-plane:example.com/A, B, workers:B", ["example.com/A", "B"], ["B"]),
     ],
 )
-def test_workers_or_control_plane_prefix_limits_a_required_condition_to_those_machines(
+def test_required_condition_can_be_limited_to_the_workers_or_the_control_plane_with_a_prefix(
     value: str, control_plane: list[str], workers: list[str]
 ) -> None:
     required = read_parameters({"clusterName": "x", "requiredConditions": value}).required_conditions
@@ -55,7 +55,7 @@ def test_budget_violation_message_includes_why_machines_are_not_ready() -> None:
 
 
 @pytest.mark.parametrize(("enforce", "reported"), [("true", True), ("false", False)])
-def test_workers_only_run_in_enforce_mode_also_reports_unmet_conditions_of_control_plane_machines(
+def test_enforced_worker_rollout_reports_a_control_plane_machine_that_fails_a_required_condition(
     enforce: str, reported: bool
 ) -> None:
     seen = snapshot(machine("cp-1", unmet=UNMET), machine("cp-2"), machine("cp-3"))

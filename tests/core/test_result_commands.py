@@ -22,7 +22,7 @@ def test_text_of_a_result_is_just_its_status_message_if_it_suggests_no_commands(
     assert Result(Exit.DONE, "done.").text == "done."
 
 
-def test_long_message_is_truncated_so_that_the_commands_fit() -> None:
+def test_long_status_message_is_truncated_to_leave_room_for_the_kubectl_pause_commands() -> None:
     stored = replace(FAILED, sentence="é" * 5_000).text_within(4_096)
     assert len(stored.encode()) <= 4_096
     assert split_commands(stored)[1] == FAILED.commands

@@ -17,7 +17,7 @@ from tests.core.builders import NOON, after, down, machine, parameters, snapshot
     ("starts_in", "apart", "is_a_turn"),
     [(100, 50, False), (100, 51, True), (100, 10_799, True), (100, 10_800, False), (0, 1, True)],
 )
-def test_typical_replacement_time_ignores_implausibly_short_or_long_intervals_between_new_machines(
+def test_estimate_of_the_time_per_replacement_ignores_implausibly_short_or_long_measurements(
     starts_in: int, apart: int, is_a_turn: bool
 ) -> None:
     found = pace(machine("w-1", created_at=after(at), ready_since=after(at + starts_in)) for at in (0, apart))

@@ -63,7 +63,9 @@ def test_missing_machines_violate_the_budget_even_if_another_pool_has_a_surplus_
 
 
 @pytest.mark.parametrize("third", [machine("cp-4"), deleting("cp-2")], ids=["hand-over too long", "two deleting"])
-def test_preflight_refuses_a_run_if_too_many_machines_are_down_during_the_last_replacement(third: Machine) -> None:
+def test_preflight_refuses_a_run_if_too_many_machines_are_down_even_when_the_rollout_is_nearly_done(
+    third: Machine,
+) -> None:
     ending = ask(snapshot(deleting("cp-1", after(-900)), starting("cp-5", after(-1200), node="node-cp-5"), third))
     assert (ending.decision, ending.exit) == (Decision.UNHEALTHY, Exit.REFUSED)
 

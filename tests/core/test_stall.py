@@ -47,7 +47,7 @@ def test_brief_machine_failure_during_min_ready_seconds_sends_no_urgent_notifica
     assert not pages(at(35, SETTLING, down("w-2", ready_since=after(34 * 60)), old("w-3")))
 
 
-def test_stall_alert_ignores_min_ready_seconds_if_all_machines_of_the_pool_are_still_outdated() -> None:
+def test_min_ready_seconds_does_not_delay_the_stall_alert_if_no_machine_has_been_replaced_yet() -> None:
     assert pages(at(30, old("w-1"), old("w-2"), old("w-3")))
 
 
@@ -64,7 +64,7 @@ def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: i
 @pytest.mark.parametrize(
     ("enforce", "budget", "paged"), [("true", "cluster", False), ("true", "scope", True), ("false", "cluster", True)]
 )
-def test_operator_is_not_paged_while_the_gate_makes_the_control_plane_wait_for_a_new_worker(
+def test_operator_is_not_paged_while_the_control_plane_waits_for_a_new_worker_under_a_shared_budget(
     enforce: str, budget: str, paged: bool
 ) -> None:
     machines = old("cp-1"), old("cp-2"), old("cp-3"), SETTLING, machine("w-2"), machine("w-3")

@@ -85,7 +85,7 @@ def test_spec_change_during_a_run_makes_the_run_repeat_its_preflight_checks() ->
     assert found(snapshot(pools=(braked, pool(WORKERS)))) == []
 
 
-def test_final_message_has_pause_commands_only_if_a_rollout_must_be_stopped() -> None:
+def test_failure_message_suggests_pause_commands_only_if_the_rollout_is_unsafe_to_continue() -> None:
     rolling = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     wanted = parameters()
     began = advance(RunState(started_at=NOON), rolling, wanted).memory

@@ -106,7 +106,7 @@ def test_starting_machines_count_as_a_scale_up_only_if_there_is_evidence_that_th
 
 
 @pytest.mark.parametrize("available", [0, 2])
-def test_three_pools_with_one_starting_machine_each_do_not_count_as_a_scale_up(available: int) -> None:
+def test_preflight_does_not_assume_a_scale_up_if_three_pools_each_have_one_machine_starting(available: int) -> None:
     pools = [pool(WORKERS, name=name, uid=name, replicas=available + 1, generation=2) for name in "abc"]
     seen = snapshot(*(m for name in "abc" for m in workers(available, 1, name)), pools=(pool(CP), *pools))
     assert outcome(seen) == "waits"
@@ -118,7 +118,7 @@ def test_preflight_reports_an_unhealthy_pool_even_if_another_pool_is_scaling() -
     assert outcome(snapshot(joined(4), joined(5), joined(6), *workers(3, 2), pools=pools)) == "unhealthy"
 
 
-def test_preflight_does_not_mistake_a_starting_control_plane_machine_for_part_of_a_worker_scale_down() -> None:
+def test_preflight_detects_a_control_plane_rollout_even_while_the_workers_are_scaling_down() -> None:
     assert outcome(snapshot(joined(4), machine("cp-2"), machine("cp-3"), *workers(4, 0))) == "roll"
 
 
@@ -139,7 +139,7 @@ def test_preflight_reports_the_cluster_as_unhealthy_if_machines_are_still_missin
         ((old("cp-3"),), "roll"),
     ],
 )
-def test_preflight_leaves_the_rollout_to_a_newer_run_only_if_the_unavailability_budget_is_met(
+def test_preflight_ends_as_superseded_by_a_newer_run_only_if_the_cluster_is_within_its_budget(
     machines: tuple[Machine, ...], expected: str
 ) -> None:
     assert outcome(snapshot(*machines, pools=(pool(CP, generation=3), pool(WORKERS))), newer="g3") == expected

@@ -106,7 +106,7 @@ def test_machine_down_before_the_outage_still_counts_as_down_during_it() -> None
     assert step.exits == [None, None, Exit.REFUSED]
 
 
-def test_two_machines_being_deleted_at_once_violate_the_budget_even_during_a_workload_api_outage() -> None:
+def test_run_fails_if_two_workers_are_deleted_at_once_even_during_a_workload_api_outage() -> None:
     gone = {"deleting_since": after(20)}
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES, w_2=gone, w_3=gone))
     assert step.last.exit is Exit.REFUSED
@@ -115,7 +115,7 @@ def test_two_machines_being_deleted_at_once_violate_the_budget_even_during_a_wor
 # the ten-minute outage timeout
 
 
-def test_api_recovery_of_under_a_minute_does_not_restart_the_ten_minute_outage_timeout() -> None:
+def test_workload_api_outage_times_out_after_ten_minutes_despite_a_brief_recovery() -> None:
     step = Step().see(
         make_poll(0),
         make_poll(30, NAMES),
@@ -156,7 +156,7 @@ def test_outage_timeout_keeps_counting_across_pod_restarts() -> None:
 
 
 @pytest.mark.parametrize("back", [[631], [600, 635], [580, 600, 631]], ids=str)
-def test_step_continues_if_its_first_poll_after_the_outage_timeout_finds_the_workload_api_reachable(
+def test_step_survives_an_overlong_outage_if_the_workload_api_is_back_by_its_next_poll(
     back: list[int],
 ) -> None:
     """The management API may be down too, so the next poll during an outage can come minutes later."""
@@ -187,7 +187,7 @@ def test_outage_just_after_a_pod_restart_does_not_fail_a_run_whose_machines_were
     assert set(step.exits) == {None}
 
 
-def test_run_fails_if_its_pod_restarts_during_an_outage_and_its_state_did_not_fit_into_the_lease() -> None:
+def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_large_to_save() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
@@ -207,7 +207,7 @@ def behind(second: float, names: tuple[str, ...] = NAMES) -> object:
 
 
 @pytest.mark.parametrize("start", [0, 1000])
-def test_stale_ready_status_found_at_the_first_poll_is_trusted_for_one_minute(
+def test_run_trusts_a_stale_ready_condition_for_one_minute_after_its_first_poll(
     start: int,
 ) -> None:
     seconds = (start, start + 30, start + 60, start + 61)
@@ -215,7 +215,7 @@ def test_stale_ready_status_found_at_the_first_poll_is_trusted_for_one_minute(
     assert step.exits == [None, None, None, Exit.REFUSED]
 
 
-def test_ready_machine_still_counts_as_ready_for_one_minute_after_its_status_becomes_stale() -> None:
+def test_machines_last_ready_status_is_trusted_for_one_minute_after_it_stops_being_updated() -> None:
     step = Step().see(make_poll(0), *(behind(s) for s in (61, 121)))  # type: ignore[misc]
     assert set(step.exits) == {None}
     assert step.see(behind(122)).last.exit is Exit.REFUSED  # type: ignore[arg-type]
@@ -276,7 +276,7 @@ def test_preflight_never_reports_the_cluster_as_up_to_date_while_a_machines_stat
     assert preflight(make_poll, LeaseState(), None, None).decision is not Decision.CONVERGED
 
 
-def test_second_machine_down_during_a_deletion_fails_the_run_unless_an_api_outage_explains_it() -> None:
+def test_machine_hidden_by_an_api_outage_does_not_fail_the_run_while_another_is_being_deleted() -> None:
     rolling = [deleting("w-1", since=after(-20)) if m.name == "w-1" else m for m in cluster()]
     step = Step(scope=WORKERS).see(
         make_poll(0, machines=rolling), make_poll(30, NAMES, machines=rolling), make_poll(90, NAMES, machines=rolling)

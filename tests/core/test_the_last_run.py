@@ -46,7 +46,7 @@ def refused(ended: LastRun | None, *acts: RemediationRecord, **changes: object) 
     return "; ".join(map(str, found))
 
 
-def test_preflight_refusal_lists_the_failed_runs_remediation_actions_and_suggests_the_acknowledge_flag() -> None:
+def test_refusal_after_a_failed_run_lists_its_remediation_actions_and_suggests_the_acknowledge_flag() -> None:
     said = refused(BREACH, ACT, replace(ACT, run="uid-0", machine="w-0"))
     assert says(said, "[last-run]", "run-1", "10:00 UTC", "reboot of w-1", "two were down ;", "--acknowledge")
     assert "w-0" not in said
@@ -57,7 +57,7 @@ def test_preflight_refusal_lists_the_failed_runs_remediation_actions_and_suggest
     )
 
 
-def test_run_that_recorded_no_result_blocks_the_next_run_only_if_it_rebooted_or_deleted_a_machine() -> None:
+def test_run_that_remediated_a_machine_but_recorded_no_result_blocks_the_next_run() -> None:
     assert refused(SILENT) == ""
     assert refused(SILENT, replace(ACT, run="uid-0")) == ""
     assert SILENT.sentence in refused(SILENT, ACT)
@@ -71,7 +71,7 @@ def test_earlier_failed_run_blocks_a_new_run_unless_the_new_run_sets_the_acknowl
     assert refused(BREACH, workflowUid="uid-2") != ""
 
 
-def test_failed_run_stops_blocking_the_next_run_once_a_pool_that_both_cover_has_a_new_spec() -> None:
+def test_failed_run_stops_blocking_the_next_run_once_the_spec_of_a_pool_in_both_runs_changes() -> None:
     newer = replace(BREACH, generations={**LIVE, "uid-workers": 0})
     assert refused(newer) == ""
     assert refused(newer, scope="workers") == ""
@@ -107,7 +107,7 @@ def test_preflight_waits_up_to_a_minute_if_a_machines_reported_status_is_stale()
     assert not too_soon(snapshot(), 0), "all are reported"
 
 
-def test_preflight_waits_for_a_workload_api_outage_to_end_unless_the_cluster_is_paused() -> None:
+def test_preflight_waits_out_a_workload_api_outage_only_if_the_cluster_is_not_paused() -> None:
     away = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
     assert too_soon(away, 3_600)
     assert not too_soon(replace(away, cluster=replace(CLUSTER, paused=True)), 0)
@@ -168,5 +168,5 @@ def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_oth
     assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
-def test_retrying_a_run_keeps_the_stored_failure_of_the_run_before_it() -> None:
+def test_failure_of_an_earlier_run_stays_recorded_when_the_current_run_is_retried() -> None:
     assert unseen(replace(SILENT, run="uid-2", earlier=BREACH), "uid-2", ["uid-workers"]) == BREACH

@@ -41,7 +41,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_periodic_resync_starts_a_run_only_for_a_recent_control_plane_change_that_never_triggered_one(
+def test_periodic_resync_starts_a_run_only_for_a_recent_change_whose_trigger_event_was_missed(
     case: str,
 ) -> None:
     watched, has_run, answer, why = CASES[case]

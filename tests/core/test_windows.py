@@ -118,7 +118,7 @@ def test_weekday_is_evaluated_in_the_windows_time_zone() -> None:
     assert begin == datetime(2026, 1, 11, 12, tzinfo=UTC)
 
 
-def test_week_long_window_that_starts_just_after_a_dst_change_is_found_as_the_current_window() -> None:
+def test_week_long_window_is_found_as_open_even_if_it_starts_just_after_a_daylight_saving_change() -> None:
     """Daylight saving time began during the window, so it overlaps the next one, which closes later."""
     begin, _ = openings(parse_windows("sun 23:30 168h Europe/Berlin"), datetime(2026, 3, 29, 22, 15, tzinfo=UTC))[0]
     assert begin == datetime(2026, 3, 29, 21, 30, tzinfo=UTC)

@@ -94,7 +94,7 @@ def test_no_pause_commands_are_suggested_for_a_cluster_being_deleted() -> None:
 
 
 @pytest.mark.parametrize(("second", "within"), [(0, 30), (115, 5), (119.5, 1)])
-def test_next_poll_is_due_no_later_than_when_two_down_control_plane_machines_stop_being_tolerated(
+def test_run_polls_again_by_the_end_of_the_grace_period_for_two_down_control_plane_machines(
     second: float, within: float
 ) -> None:
     pair = (deleting("cp-2", since=NOON), down("cp-4", created_at=NOON), old("cp-3"))

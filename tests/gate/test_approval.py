@@ -69,7 +69,7 @@ def test_run_asks_for_approval_only_after_the_soak_time_has_ended() -> None:
     assert_suspended(run, 1)
 
 
-def test_run_asks_for_approval_again_after_one_more_machine_if_the_spec_changed_while_it_waited() -> None:
+def test_run_needs_a_second_approval_if_the_spec_changed_while_it_waited_for_the_first() -> None:
     cluster = Cluster("cp")
     run = cluster.run(canary=FIRST)
     cluster.commit("cp")

@@ -146,7 +146,7 @@ def test_ready_machine_annotated_as_leaving_etcd_blocks_further_permits_until_it
 
 
 @pytest.mark.thorough
-def test_machine_that_has_left_etcd_still_counts_as_unavailable_after_the_commit_is_reverted():
+def test_run_times_out_if_a_machine_left_etcd_but_was_not_deleted_even_after_the_commit_is_reverted():
     cluster = Cluster("cp", "w")
     cluster.machine("cp-1").delete_fails = True
     cluster.on_removal("cp-1", cluster.change, "cp", config="1")

@@ -35,7 +35,7 @@ def test_control_plane_rollout_waits_until_a_new_worker_is_available_if_both_sha
     assert pages(cluster) == []
 
 
-def test_stuck_machine_causes_an_alert_and_a_timeout_even_with_min_ready_seconds() -> None:
+def test_machine_that_never_becomes_ready_causes_an_alert_and_a_timeout_even_if_min_ready_seconds_is_set() -> None:
     cluster = Cluster("w", workers={"w": 1})
     cluster.change("w", min_ready=600)
     cluster.plan("w-2", ready=float("inf"))

@@ -82,7 +82,7 @@ def test_scale_down_gets_no_permit_while_a_machine_of_the_pool_is_being_updated_
     assert permitted(Poll(smaller, poll.memory, poll.parameters)) == []
 
 
-def test_next_poll_is_scheduled_for_the_end_of_the_90_second_wait_after_an_in_place_update() -> None:
+def test_run_polls_again_exactly_90_seconds_after_an_in_place_update() -> None:
     assert next_deadline(make_poll(updated("w-1", -80), old("w-2"), old("w-3"))).total_seconds() == 10
 
 
@@ -119,7 +119,7 @@ def test_machine_updated_in_place_gets_a_new_permit_when_a_later_commit_makes_it
 @pytest.mark.parametrize(
     ("moves", "new_set", "free"), [(False, True, True), (True, True, False), (False, False, False)]
 )
-def test_worker_without_a_node_gets_a_permit_only_if_it_would_be_deleted_not_updated_in_place(
+def test_worker_without_a_node_gets_no_permit_if_its_pool_is_updated_in_place(
     moves: bool, new_set: bool, free: bool
 ) -> None:
     """A MachineSet that moves machines for an in-place update would skip it and update a healthy worker instead."""

@@ -15,7 +15,7 @@ from tests.gate.harness import Cluster, Run
         (["cp", "a"], {"a-1": 1}, "outdated or unsettled"),
     ],
 )
-def test_safety_checker_of_the_test_suite_reports_permits_that_should_not_have_been_granted(changed, floors, objection):
+def test_safety_checker_used_by_the_tests_reports_each_kind_of_unsafe_permit(changed, floors, objection):
     """Each RolloutPermit write in this test drops the previous permit, which still counts during the revocation grace
     period.
     """
@@ -27,7 +27,7 @@ def test_safety_checker_of_the_test_suite_reports_permits_that_should_not_have_b
     assert any(objection in violation for violation in cluster.judge.violations)
 
 
-def test_safety_checker_sees_unpermitted_removals_and_several_machines_down_if_the_gate_is_off():
+def test_safety_checker_detects_removals_without_a_permit_if_the_gate_is_off():
     cluster = Cluster("cp", "w", enforce=False)
     cluster.advance(200)
     assert [removal.permitted for removal in cluster.judge.removals.values()] == [False] * 6

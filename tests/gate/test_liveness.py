@@ -101,7 +101,7 @@ def test_run_fails_and_suggests_pausing_if_the_budget_is_violated_while_the_gate
 
 
 @pytest.mark.thorough
-def test_budget_violation_fails_the_run_but_suggests_no_pause_command_if_the_gate_is_active():
+def test_run_that_fails_on_a_budget_violation_suggests_no_pause_command_if_the_gate_is_active():
     cluster = Cluster("a", workers={"a": 2, "b": 2})
     cluster.plan("a-3", ready=200)
     cluster.after(60, faults.not_ready, cluster, "b-1")
@@ -111,7 +111,7 @@ def test_budget_violation_fails_the_run_but_suggests_no_pause_command_if_the_gat
 
 
 @pytest.mark.thorough
-def test_two_manual_deletes_violate_the_budget():
+def test_run_fails_with_a_budget_violation_if_an_operator_deletes_two_workers_at_once():
     cluster = Cluster("cp", timings=METAL)
     for name in W[:2]:
         cluster.after(20, faults.delete, cluster, name)

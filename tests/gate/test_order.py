@@ -68,7 +68,7 @@ def test_run_refused_for_version_skew_does_not_block_the_next_run_once_the_skew_
 @pytest.mark.thorough
 @pytest.mark.parametrize("killed", [False, True])
 @pytest.mark.parametrize("during", ["cp-1", "w-1"])
-def test_run_fails_if_a_worker_template_changes_mid_run_and_a_new_run_finishes_the_rollout(during, killed):
+def test_worker_template_change_during_a_run_needs_a_new_run_to_finish_the_rollout(during, killed):
     cluster = Cluster("cp", "w")
 
     def commit():
@@ -101,7 +101,7 @@ def test_workers_run_is_refused_while_the_control_plane_is_outdated():
 @pytest.mark.thorough
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": NEW}], ids=["config", "version"])
 @pytest.mark.parametrize("during", ["w-1", "w-3"])
-def test_workers_only_run_ends_when_a_control_plane_commit_arrives(change, during):
+def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_control_plane(change, during):
     """After a control-plane version change, no replacement worker can be created until the next run has upgraded the
     control plane.
     """

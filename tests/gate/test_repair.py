@@ -47,7 +47,7 @@ def test_run_refused_because_too_many_machines_are_down_suggests_the_gate_open_c
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
 
 
-def test_workers_only_run_replaces_only_the_broken_worker_and_fails_if_the_control_plane_is_outdated():
+def test_workers_only_run_replaces_no_healthy_worker_while_the_control_plane_is_outdated():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
@@ -76,7 +76,7 @@ def test_run_grants_the_permits_to_scale_the_control_plane_down_from_five_to_thr
 @pytest.mark.parametrize(
     ("pool", "before", "after"), [("w", 3, 4), ("w", 3, 6), ("w", 5, 2), ("w", 3, 0), ("cp", 3, 5), ("cp", 5, 3)]
 )
-def test_run_succeeds_when_the_pool_is_scaled_before_or_during_it(pool, before, after, when):
+def test_run_succeeds_if_a_pool_is_scaled_before_or_during_the_rollout(pool, before, after, when):
     cluster = Cluster(pool, **({"control_planes": before} if pool == "cp" else {"workers": {"w": before}}))
     if when == "held":
         cluster.scale(pool, after)
@@ -134,7 +134,7 @@ def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_
     assert (cluster.removed[0], cluster.judge.peak) == ("w-3", 1)
 
 
-def test_powered_off_worker_gets_no_permit_and_the_run_suggests_the_delete_machine_annotation():
+def test_run_suggests_the_delete_machine_annotation_instead_of_granting_a_powered_off_worker_a_permit():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-1")
     cluster.advance(720)
@@ -142,7 +142,7 @@ def test_powered_off_worker_gets_no_permit_and_the_run_suggests_the_delete_machi
     assert cluster.grants == []
 
 
-def test_broken_worker_gets_no_permit_while_a_healthy_worker_has_the_delete_machine_annotation():
+def test_broken_worker_gets_no_permit_if_a_healthy_worker_is_annotated_to_be_deleted_first():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
     faults.annotate(cluster, "w-2", DELETE_MACHINE)
@@ -152,7 +152,7 @@ def test_broken_worker_gets_no_permit_while_a_healthy_worker_has_the_delete_mach
 
 
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
-def test_run_uses_the_machine_deployments_deletion_order_to_announce_which_worker_is_removed_next(api):
+def test_worker_that_the_run_logs_as_next_follows_the_machine_deployments_deletion_order(api):
     cluster = Cluster("w", api=api)
     cluster.change("w", deletion_order="Newest")
     assert "w-3" in cluster.run(10, scope="workers").logged("next").splitlines()[0]
@@ -205,7 +205,7 @@ def test_run_succeeds_if_a_commit_that_broke_a_new_worker_is_reverted_during_the
 
 
 @pytest.mark.thorough
-def test_revert_recovers_from_a_broken_control_plane_change():
+def test_run_succeeds_after_a_commit_that_broke_the_control_plane_is_reverted():
     cluster = corrected("cp", "revert", ready=NEVER)
     cluster.run().succeeded()
     assert cluster.removed == ["cp-1", "cp-4"]
@@ -271,7 +271,7 @@ def test_after_a_fixing_commit_the_worker_that_never_became_ready_is_the_first_t
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("replicas", [1, 2, 4])
-def test_rollout_succeeds_if_the_pool_is_also_scaled_when_a_broken_commit_is_fixed(replicas):
+def test_rollout_succeeds_if_the_fix_for_a_broken_commit_also_changes_the_replica_count(replicas):
     cluster = corrected("w", "roll-forward", ready=NEVER)
     cluster.scale("w", replicas)
     cluster.advance(60)
@@ -297,7 +297,7 @@ def test_run_fails_without_removing_a_broken_worker_that_cannot_be_recreated_yet
     assert cluster.removed == []
 
 
-def test_a_powered_off_control_plane_machine_needs_a_manual_delete():
+def test_run_asks_the_operator_to_delete_a_powered_off_control_plane_machine():
     cluster = Cluster("cp")
     faults.power_loss(cluster, "cp-2")
     cluster.advance(720)

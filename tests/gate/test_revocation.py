@@ -66,7 +66,7 @@ def test_permit_is_revoked_during_a_workload_api_outage(cluster):
     assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
 
 
-def test_replacement_record_is_written_with_every_permit_even_one_that_was_revoked_and_granted_again(cluster):
+def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_record(cluster):
     recorded = []
 
     def note(body, send):
@@ -174,7 +174,7 @@ def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(clus
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_hold_annotation_stops_the_rollout_after_the_current_machine_and_removing_it_allows_a_new_run(pool):
+def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced(pool):
     cluster = Cluster(pool)
     cluster.on_removal(f"{pool}-1", cluster.hold)
     cluster.run().refused("hold")

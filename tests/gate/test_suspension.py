@@ -53,7 +53,7 @@ def test_unused_permit_is_revoked_before_the_run_suspends_itself(monkeypatch: py
     assert cluster.removed == []
 
 
-def test_run_that_has_reached_its_limit_of_suspensions_keeps_its_pod_running_while_it_waits(
+def test_run_waits_in_a_running_pod_once_it_has_been_suspended_the_maximum_number_of_times(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", 1)

@@ -41,7 +41,7 @@ def test_machines_are_down_only_inside_the_windows() -> None:
     assert pages(cluster) == []
 
 
-def test_rollout_continues_in_next_weeks_window_and_the_wait_does_not_count_towards_its_deadline() -> None:
+def test_waiting_for_next_weeks_maintenance_window_does_not_count_towards_the_runs_deadline() -> None:
     cluster = metal("cp")
     cluster.run(windows="mon 00:00 25m", deadline="2h", **TIMEOUTS).succeeded()
     assert {grant.at // DAY % 7 for grant in cluster.grants} == {0}

@@ -69,7 +69,7 @@ def test_second_run_is_refused_and_leaves_the_first_runs_permit_unchanged():
 
 
 @pytest.mark.thorough
-def test_pod_that_lost_the_lease_does_not_overwrite_the_new_holders_rollout_permit_on_exit():
+def test_exiting_pod_does_not_overwrite_the_rollout_permit_if_another_run_has_taken_the_lease():
     cluster = Cluster("w")
     cluster.back_off()
     cluster.after(20, faults.edit_lease, cluster, LEASE, holderIdentity="argo/other/other")

@@ -50,7 +50,7 @@ def test_commit_that_changes_only_workers_replaces_no_machine_until_the_user_sub
     site.argocd.wait_healthy()
 
 
-def test_overrides_for_one_machine_and_one_pool_survive_self_heal(site: Installation) -> None:
+def test_manual_gate_overrides_are_not_reverted_by_argo_cd_self_heal(site: Installation) -> None:
     lab = site.lab
     site.hold_workers()
     first, second = lab.machines(WEB)

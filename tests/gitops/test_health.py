@@ -41,7 +41,7 @@ def health(item: Object, overrides: dict[str, str], folder: Path) -> str | None:
         pytest.param(at("workers-gone", DEPLOYMENTS), "Healthy", id="mid-rollout, so the default is no gate either"),
     ],
 )
-def test_exported_argo_cd_check_reports_a_machine_deployment_healthy_where_the_built_in_check_does_not(
+def test_exported_argo_cd_check_reports_even_a_paused_or_failed_machine_deployment_as_healthy(
     change: Object, default: str, tmp_path: Path
 ) -> None:
     deployment = at("created", DEPLOYMENTS) | change

@@ -12,7 +12,9 @@ from tests.permits.polls import make_poll, sets
 
 
 @pytest.mark.parametrize(("machine", "abandoned"), [("w-1", False), ("w-3", True)])
-def test_worker_replacement_is_not_shown_as_abandoned_while_its_machine_set_is_about_to_delete_it(machine, abandoned):
+def test_argo_ui_does_not_show_a_replacement_as_abandoned_while_the_old_worker_is_about_to_be_deleted(
+    machine, abandoned
+):
     """The MachineSet is scaled down but its controller has not deleted w-1 yet, so w-2 is already predicted as the next
     removal.
     """

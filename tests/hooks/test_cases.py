@@ -79,7 +79,7 @@ def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_bef
     assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
 
 
-def test_after_machine_hook_runs_for_a_machine_that_became_ready_and_was_deleted_while_no_run_was_active():
+def test_after_machine_hook_also_runs_for_a_new_machine_that_was_deleted_between_two_runs():
     lab = Hooked("w", workers={"w": 2})
     lab.plan("w-3", ready=100)
     lab.run(until=lambda: lab.machine("w-3") and lab.machine("w-3").node and lab.seconds > 80)
@@ -122,7 +122,7 @@ def test_before_machine_hook_runs_again_in_the_next_window_if_it_outlasted_the_f
     assert lab.called(BEFORE)[1].started >= HOUR
 
 
-def test_before_machine_hook_runs_again_in_the_next_run():
+def test_before_machine_hook_is_repeated_if_the_previous_run_stopped_before_removing_the_machine():
     lab = Hooked("w", workers={"w": 1})
     lab.stall("w")
     lab.run(until=lambda: lab.grants)
@@ -182,7 +182,7 @@ def test_approval_after_the_first_machine_is_requested_only_once_its_after_machi
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_is_replaced_and_its_hooks_run_while_the_run_awaits_a_window_or_approval(wait):
+def test_broken_machine_is_replaced_with_its_hooks_without_waiting_for_a_window_or_approval(wait):
     lab = Hooked("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
     run = lab.run(1200, **wait)

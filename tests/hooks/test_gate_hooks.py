@@ -52,7 +52,7 @@ def control_plane(*records, **facts):
 
 
 @pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
-def test_machine_hooks_limit_replacements_to_one_at_a_time_but_rollout_hooks_do_not(phase, serial):
+def test_per_machine_hooks_limit_the_run_to_one_replacement_at_a_time(phase, serial):
     poll = make_poll(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
     assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
     assert most_open(poll) == (1 if serial else 3)
@@ -109,7 +109,7 @@ def test_machine_replacement_is_not_complete_until_its_after_machine_hook_has_fi
         (ready("w-1", 10), {"successor": "", "scale_down": True, "pending": ()}, False),
     ],
 )
-def test_after_machine_hook_is_due_once_the_old_machine_is_gone_and_any_replacement_is_ready(successor, changes, due):
+def test_after_machine_hook_may_run_once_the_old_machine_is_gone_and_the_new_one_is_ready(successor, changes, due):
     assert is_due(make_poll(successor, W_2, W_3), replace(PENDING, **changes)) is due
 
 
@@ -130,7 +130,7 @@ def test_output_of_successful_before_machine_hooks_is_saved_when_the_machine_is_
     )
 
 
-def test_pending_hook_inputs_are_discarded_once_the_machines_pool_has_no_hooks_configured():
+def test_pending_hook_calls_are_dropped_if_the_pool_no_longer_has_hooks():
     record = replace(PENDING, permitted=GONE)
     assert with_pending_hooks(make_poll(records=[record], **hooks(CP_KEY)), record) == succeeded("w-0", "w-1")
 
@@ -151,7 +151,7 @@ def test_inputs_for_a_machines_after_machine_hooks_are_saved_once_it_has_a_permi
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
-def test_saved_after_machine_hook_inputs_are_discarded_if_the_machines_permit_or_pool_is_gone():
+def test_values_saved_for_after_machine_hooks_are_discarded_if_the_machine_loses_its_permit():
     record = opened("cp-1", permitted=PREPARED)
     assert with_pending_hooks(control_plane(record, permits=[permit("cp-2")]), record).permitted is None
     orphan = replace(record, pool="workers/deleted")
@@ -177,16 +177,14 @@ def test_after_machine_hooks_are_queued_exactly_once_for_a_removed_machine(store
 
 
 @pytest.mark.parametrize(("permitted", "added"), [(None, (Departure("cp-9"),)), (Departure("cp-9"), ())])
-def test_after_machine_hooks_are_queued_for_a_new_machine_that_disappeared_without_a_permit(permitted, added):
+def test_after_machine_hooks_become_pending_for_a_replacement_machine_removed_without_a_permit(permitted, added):
     stored = vacant("cp-0", successor="cp-9", pending=(GONE,), permitted=permitted)
     record = opened("cp-0", departed="cp-9", departed_at=ago(5))
     assert with_pending_hooks(control_plane(stored), record).pending == (GONE, *added)
 
 
 @pytest.mark.parametrize(("in_place", "expected"), [(True, (KNOWN,)), (False, ())])
-def test_after_machine_hooks_run_for_a_machine_that_was_not_replaced_only_if_it_was_updated_in_place(
-    in_place, expected
-):
+def test_after_machine_hooks_also_run_for_a_machine_that_was_updated_in_place(in_place, expected):
     record = opened("cp-1", departed_at=ago(5), successor="cp-1", in_place=in_place)
     assert with_pending_hooks(control_plane(), record).pending == expected
 
@@ -201,7 +199,7 @@ def test_after_machine_hooks_run_for_a_machine_that_was_not_replaced_only_if_it_
         ((), "", ago(50), (), ago(50)),
     ],
 )
-def test_new_machines_available_time_is_reset_when_its_last_after_machine_hook_succeeds(
+def test_new_machine_counts_as_available_only_since_the_last_after_machine_hook_succeeded(
     pending, failure, since, left, expected
 ):
     record = replace(PENDING, pending=pending, available_at=since)

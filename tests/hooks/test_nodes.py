@@ -65,7 +65,7 @@ def test_workflow_is_considered_near_argos_size_limit_only_if_its_compressed_sta
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_number_of_the_latest_machine_replacement_in_the_argo_ui_is_read_only_from_succeeded_pods():
+def test_count_of_replacements_shown_in_the_argo_ui_ignores_pods_that_have_not_succeeded():
     phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
     assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
 
@@ -75,7 +75,7 @@ def test_per_machine_step_that_argo_skipped_is_not_counted_as_a_machine_replacem
     assert pools_shown(nodes) == ["Steps"]
 
 
-def test_lookup_of_the_supervising_workers_step_returns_the_one_in_the_same_group_of_argo_nodes():
+def test_lookup_of_the_workers_step_ignores_argo_nodes_that_belong_to_another_step_group():
     nodes = {"pod": node("workers", kind="Pod", boundaryID="second")}
     for group in ("first", "second"):
         nodes[f"{group} rounds"] = node("rounds", boundaryID=group, inputs=inputs(id=group))
@@ -108,7 +108,7 @@ def test_message_from_argo_is_reported_if_hooks_fail_before_any_pod_is_created()
 @pytest.mark.parametrize(
     ("answers", "writes"), [([{}], 1), ([Conflict("old"), {}], 2), (Conflict("old"), TRIES), (NotFound("gone"), 1)]
 )
-def test_progress_of_a_finished_argo_step_is_set_to_complete_on_a_best_effort_basis(answers, writes):
+def test_finished_argo_step_sets_its_progress_to_complete_and_tolerates_api_errors(answers, writes):
     cluster = Mock(get=Mock(return_value={"progress": "0/40", "kind": "K"}), update=Mock(side_effect=answers))
     count_as_one(cluster, "argo", "node-1")
     assert [call.args[1:] for call in cluster.update.mock_calls] == [

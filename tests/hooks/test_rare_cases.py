@@ -69,7 +69,7 @@ def test_run_fails_if_the_pod_that_displays_a_machines_replacement_in_argo_fails
     run.refused("hook")
 
 
-def test_failed_before_machine_hook_fails_the_run_even_if_the_maintenance_window_has_closed():
+def test_before_machine_hook_that_fails_after_the_maintenance_window_closed_still_fails_the_run():
     lab = Hooked("w")
     lab.seconds_of[BEFORE] = 1000
     lab.fail(BEFORE)

@@ -100,7 +100,7 @@ def test_pod_outputs_the_inputs_for_the_after_machine_hooks_once_the_machine_is_
         (lease(numbered(5)), "the step has started again"),
     ],
 )
-def test_argo_step_that_displays_a_machine_replacement_fails_with_a_reason_if_it_is_left_unfinished(seen, why):
+def test_argo_step_that_displays_a_replacement_fails_with_a_reason_if_the_replacement_is_abandoned(seen, why):
     result = Pod(seen, step="Failed", stage=Stage.REPLACE).result
     assert (result.exit, result.sentence) == (Exit.REFUSED, f"not complete: {why}")
 

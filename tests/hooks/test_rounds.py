@@ -38,7 +38,7 @@ def test_workflow_shows_soak_and_health_check_as_stages_of_a_machines_replacemen
     assert only.ended > max(600, lab.available_at("w-2") + SOAK)
 
 
-def test_argo_ui_shows_an_unfinished_replacement_as_failed_and_the_next_run_shows_it_as_succeeded():
+def test_replacement_that_spans_two_runs_is_shown_as_failed_in_the_first_and_succeeded_in_the_second():
     lab = Hooked("w", workers={"w": 1}, hooks={})
     lab.plan("w-2", ready=500)
     assert [(each.machine, each.phase) for each in lab.run(**SOAKING).rounds] == [("w-1", "Failed")]

@@ -120,7 +120,7 @@ def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_t
 
 
 @both_pools
-def test_after_machine_hook_does_not_wait_for_a_required_condition_that_depends_on_the_hook(pool):
+def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_conditions(pool):
     lab, name = Hooked(pool), f"{pool}-4"
 
     def restore():
@@ -166,7 +166,7 @@ def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     assert {each.phase for each in run.rounds} == {"Succeeded"}
 
 
-def test_before_machine_hook_limits_concurrent_replacements_to_one():
+def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configured():
     lab = Hooked("w", hooks={"": {BEFORE: ["prepare"]}})
     lab.plan("w-4", ready=100)
     lab.run(maxConcurrentUnavailable="2").succeeded()
@@ -225,7 +225,7 @@ def test_no_hook_runs_when_no_machine_needs_replacing():
     assert (lab.calls, [run.rounds for run in lab.runs]) == ([], [[], []])
 
 
-def test_result_of_a_single_before_hook_is_passed_to_an_after_hook_with_a_different_name():
+def test_after_machine_hook_gets_the_result_of_the_only_before_machine_hook_whatever_its_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {AFTER: ["other"]}, "workers/w": {BEFORE: ["a"]}})
     lab.result_of = lambda _: "007"
     lab.run().succeeded()
@@ -243,7 +243,7 @@ def test_each_after_machine_hook_gets_the_result_of_the_before_machine_hook_with
 @pytest.mark.parametrize(
     ("result", "kept"), [("x" * 4096, True), ("x" * 4097, False), ("ü" * 2049, False)], ids=["limit", "over", "bytes"]
 )
-def test_hook_result_over_4_kib_is_passed_as_empty(result, kept):
+def test_after_machine_hook_gets_an_empty_string_if_the_before_machine_result_exceeds_4_kib(result, kept):
     lab = Hooked("w", workers={"w": 1})
     lab.result_of = lambda call: result
     lab.run().succeeded()

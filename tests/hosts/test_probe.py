@@ -67,7 +67,7 @@ def evaluate(api: Api) -> tuple[Outcome, ...]:
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_hosts_precondition_gives_the_expected_outcome_for_each_sidero_and_metal3_host_state(case: Case) -> None:
+def test_hosts_precondition_tells_usable_sidero_and_metal3_hosts_from_unusable_ones(case: Case) -> None:
     rack = rack_of(case.rack)
     for change in case.changes:
         change(rack)

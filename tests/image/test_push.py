@@ -84,7 +84,9 @@ def test_push_without_skopeo_fails_before_building(
     assert not list(build.CACHE.glob("*.tar"))
 
 
-def test_unknown_architecture_error_lists_supported_ones(capsys: pytest.CaptureFixture[str]) -> None:
+def test_error_for_an_unknown_architecture_lists_the_supported_architectures(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     with pytest.raises(SystemExit):
         command.main(["--arch", "amd64,riscv64"])
     assert "'riscv64' is not one of amd64, arm64" in capsys.readouterr().err

@@ -44,7 +44,7 @@ def test_up_restarts_a_stopped_kind_node_instead_of_creating_a_new_cluster(machi
     assert not machine.did("kind create")
 
 
-def test_up_restarts_the_kubernetes_deployments_if_the_kind_node_had_been_stopped(machine: Machine) -> None:
+def test_cluster_up_command_restarts_the_deployments_if_the_kind_node_was_stopped(machine: Machine) -> None:
     cluster.up("argo", FLAGS)
     machine.node = "exited"
     cluster.up("argo", FLAGS)
@@ -62,7 +62,9 @@ def test_up_fails_with_hint_when_node_never_becomes_ready(machine: Machine, monk
     ("version", "words"),
     [("", "control-plane-talos is missing"), ("v0.0.1", "control-plane-talos is v0.0.1, not ")],
 )
-def test_up_fails_when_provider_is_missing_or_not_at_pinned_version(machine: Machine, version: str, words: str) -> None:
+def test_cluster_up_script_fails_if_a_provider_is_missing_or_not_at_the_pinned_version(
+    machine: Machine, version: str, words: str
+) -> None:
     cluster.up("capi", FLAGS)
     del machine.deployments["control-plane-talos"]
     machine.deployments |= {"control-plane-talos": version} if version else {}

@@ -38,7 +38,9 @@ def shell(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -
     return Shell(monkeypatch, capsys)
 
 
-def test_status_has_a_line_for_the_node_and_for_each_deployment(on_kind: Machine, shell: Shell) -> None:
+def test_cluster_status_command_prints_a_line_for_the_kind_node_and_for_each_deployment(
+    on_kind: Machine, shell: Shell
+) -> None:
     code, said = shell("status")
     assert (code, [line.split() for line in said.splitlines()]) == (
         0,
@@ -50,7 +52,9 @@ def test_status_has_a_line_for_the_node_and_for_each_deployment(on_kind: Machine
     )
 
 
-def test_status_fails_when_deployment_has_no_available_pods(on_kind: Machine, shell: Shell) -> None:
+def test_status_command_fails_if_a_deployment_in_the_kind_cluster_has_no_available_pods(
+    on_kind: Machine, shell: Shell
+) -> None:
     on_kind.available = 0
     code, said = shell("status")
     assert (code, said.count("0/1")) == (1, 2)
@@ -102,7 +106,7 @@ def test_down_with_purge_deletes_the_kind_cluster_and_its_state_folder(on_kind: 
     assert (on_kind.node, on_kind.folder.exists()) == ("", False)
 
 
-def test_down_succeeds_when_node_was_already_removed(on_kind: Machine, shell: Shell) -> None:
+def test_down_command_succeeds_if_the_kind_node_was_already_removed(on_kind: Machine, shell: Shell) -> None:
     on_kind.node = ""
     assert shell("down")[0] == 0
     assert not on_kind.did("docker rm")
@@ -138,7 +142,7 @@ def test_unreachable_docker_daemon_is_reported_with_reason(on_kind: Machine, she
     assert (code, "Cannot connect to the Docker daemon" in said, "next: " in said) == (1, True, True)
 
 
-def test_missing_programs_are_named_before_anything_is_made(
+def test_up_command_lists_the_missing_programs_before_it_creates_anything(
     machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("ci.cluster.kind.docker.shutil.which", lambda *_, **__: None)
@@ -146,7 +150,9 @@ def test_missing_programs_are_named_before_anything_is_made(
     assert (machine.called, machine.folder.exists()) == ([], False)
 
 
-def test_image_build_failure_is_reported(machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_image_command_prints_the_error_and_exits_1_if_the_build_fails(
+    machine: Machine, shell: Shell, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """A failed image build is reported the same way when the test cluster runs as local processes
     instead of on kind.
     """
@@ -158,7 +164,9 @@ def test_image_build_failure_is_reported(machine: Machine, shell: Shell, monkeyp
     assert shell("image") == (1, "scripts/cluster: debootstrap failed; next: as root\n")
 
 
-def test_docker_and_kind_output_goes_to_stderr(capfd: pytest.CaptureFixture[str]) -> None:
+def test_output_of_docker_and_kind_goes_to_stderr_so_that_stdout_has_only_results(
+    capfd: pytest.CaptureFixture[str],
+) -> None:
     """Stdout is reserved for results, such as the reference that `image` prints for scripts."""
     docker.run("echo", "loading")
     assert capfd.readouterr() == ("", "loading\n")

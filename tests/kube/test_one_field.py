@@ -116,7 +116,7 @@ def test_parser_returns_the_least_healthy_condition_if_an_object_has_several_of_
     assert found(row("False", "a"), row("Unknown", "b"), row("True", "c")).reason == "a"
 
 
-def test_reference_is_parsed_from_api_group_or_api_version() -> None:
+def test_api_group_of_an_object_reference_is_taken_from_its_api_group_or_api_version_field() -> None:
     new = {"ref": {"apiGroup": "g.io", "kind": "Box", "name": "a"}}
     old = {"ref": {"apiVersion": "g.io/v1", "kind": "Box", "name": "a"}}
     assert reference(new, "ref") == reference(old, "ref") == Reference("g.io", "Box", "a")

@@ -95,7 +95,7 @@ def test_client_counts_an_acknowledged_write_as_lost_only_if_no_etcd_member_has_
 
 
 @pytest.mark.parametrize("times", [(0, 7, 8, 9), (0, 1, 8, 9), (0, 1, 2, 9)], ids=["first", "between", "last"])
-def test_longest_time_without_a_write_includes_the_start_and_end_of_the_measurement(
+def test_longest_gap_in_writes_includes_the_time_before_the_first_write_and_after_the_last(
     backends: list[Backend], times: tuple[int, ...]
 ) -> None:
     writer = Writer(ConfigMaps(Server(backends[0].address)), iter(times).__next__)
@@ -133,7 +133,7 @@ def test_error_in_the_background_measurement_thread_is_raised_when_its_context_m
         measured.wait()
 
 
-def test_the_client_imports_only_the_standard_library() -> None:
+def test_client_that_measures_data_loss_imports_only_the_standard_library() -> None:
     nodes = list(ast.walk(ast.parse(Path(client.__file__).read_text())))
     names = [each.module for each in nodes if isinstance(each, ast.ImportFrom)]
     names += [alias.name for each in nodes if isinstance(each, ast.Import) for alias in each.names]

@@ -55,7 +55,9 @@ def test_run_with_nothing_to_roll_out_does_not_warn_about_an_undelivered_final_n
     ("answers", "suffix"),
     [([None] * 7, ""), ([None, *["it is away"] * 6], ""), (["it is away"] * 7, "; notification not sent: it is away")],
 )
-def test_failure_is_resent_to_alertmanager_for_a_full_minute(answers: list[str | None], suffix: str) -> None:
+def test_notification_of_a_failed_run_is_sent_to_alertmanager_repeatedly_for_a_minute(
+    answers: list[str | None], suffix: str
+) -> None:
     clock, receiver = StandingClock(NOON), Mock(form=Notify.ALERTMANAGER, **{"send.side_effect": answers})
     assert notify.tell_end(clock, receiver, ASKED, END, None) == suffix
     assert (receiver.send.call_count, clock.now()) == (7, after(60))

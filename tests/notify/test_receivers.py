@@ -44,7 +44,7 @@ def messages() -> list[Message]:
 
 
 @pytest.mark.parametrize("receiver", URLS)
-def test_requests_match_golden_file_for_each_receiver(receiver: Notify) -> None:
+def test_notification_requests_for_each_receiver_match_the_golden_file(receiver: Notify) -> None:
     sent = [asdict(request(receiver, URLS[receiver], "", message)) for message in messages()]
     text = json.dumps(sent, indent=2, ensure_ascii=False) + "\n"
     golden = GOLDEN / f"{receiver}.json"
@@ -76,7 +76,7 @@ def test_ntfy_request_stays_within_size_limit_after_json_escaping(character: str
     assert body["message"].endswith(message.commands[0])
 
 
-def test_many_commands_do_not_exceed_the_limit_of_discord() -> None:
+def test_discord_message_stays_within_the_size_limit_even_with_many_suggested_commands() -> None:
     message = replace(failed("text"), commands=("x" * 100,) * 50)
     assert len(request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]) <= 4096
 
@@ -113,7 +113,7 @@ def test_webhook_request_is_signed_with_the_configured_key(key: str, secrets: li
 
 
 @pytest.mark.parametrize("url", ["ntfy.sh/topic", "file:///etc/passwd", "https://", "https://[::1/x"])
-def test_invalid_receiver_url_is_rejected(url: str) -> None:
+def test_building_a_notification_for_an_invalid_url_raises_value_error(url: str) -> None:
     with pytest.raises(ValueError, match=r"URL"):
         request(Notify.SLACK, url, "", failed("x"))
 
@@ -128,7 +128,9 @@ def test_each_command_gets_its_own_line_or_code_block(receiver: Notify, both: st
 
 
 @pytest.mark.parametrize(("written", "sent"), [(":token", b":token"), ("token", b"token:")])
-def test_url_username_or_password_may_be_empty(written: str, sent: bytes) -> None:
+def test_receiver_url_with_only_a_username_or_only_a_password_is_sent_with_basic_authentication(
+    written: str, sent: bytes
+) -> None:
     made = request(Notify.NTFY, f"https://{written}@ntfy.example.org/Xmas/", "", failed("x"))
     assert made.headers["Authorization"] == f"Basic {base64.b64encode(sent).decode()}"
     assert made.body["topic"] == "Xmas"

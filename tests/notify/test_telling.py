@@ -81,7 +81,7 @@ def test_alertmanager_is_sent_an_active_alert_every_minute(inbox: Inbox, tmp_pat
 
 
 @pytest.mark.thorough
-def test_exit_handler_repeats_the_failure_alert_to_alertmanager_even_though_a_step_already_delivered_it(
+def test_exit_handler_resends_a_failure_alert_that_alertmanager_has_already_received(
     inbox: Inbox, tmp_path: Path
 ) -> None:
     world, to = bench("second-failure"), receiver(tmp_path, Notify.ALERTMANAGER, url=inbox.url)

@@ -131,7 +131,7 @@ def test_run_succeeds_if_it_starts_while_the_last_old_control_plane_machine_is_b
     assert (run.exit, run.decision) == (Exit.DONE, "roll"), run.log
 
 
-def test_run_started_while_machine_status_recovers_from_outage_succeeds() -> None:
+def test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale() -> None:
     """Check that a run started after a workload API outage waits for two Machines whose status is not yet refreshed
     (F-E1, F-E2), instead of failing with [budget-left].
     """

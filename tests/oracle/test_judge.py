@@ -107,7 +107,7 @@ def while_it_is_paused(step: Reckless) -> None:
         (while_it_is_paused, ["S-6"]),
     ],
 )
-def test_safety_checker_of_the_test_suite_detects_a_deliberate_violation_of_each_safety_rule(
+def test_safety_checker_detects_deliberately_unsafe_reboots_and_deletes(
     wrong: Callable[[Reckless], None], rules: list[str]
 ) -> None:
     step = Reckless()
@@ -121,7 +121,7 @@ def test_safety_checker_reports_rule_s4_when_a_run_remediates_more_often_than_al
     assert step.broken == ["S-4"]
 
 
-def test_safety_checker_counts_a_lost_reboot_request_as_a_remediation_action_but_not_a_refused_one() -> None:
+def test_safety_checker_counts_a_reboot_request_as_a_remediation_even_if_it_was_lost_in_transit() -> None:
     step = Reckless()
     for fault, counted in (("refused", 0), ("lost before", 1)):
         faults.reboot_fault(step.simulation, f"{WORKERS}-1", faults.RebootFault(fault))
@@ -130,7 +130,7 @@ def test_safety_checker_counts_a_lost_reboot_request_as_a_remediation_action_but
         assert len(step.judge.acts) == counted
 
 
-def test_rollout_completeness_check_reports_outdated_and_non_serving_machines() -> None:
+def test_safety_checker_treats_a_rollout_as_unfinished_while_a_machine_is_outdated_or_down() -> None:
     simulation = Simulation(timings=LAB)
     assert unfinished(simulation, "workers") == []
     simulation.change(WORKERS, config="next")

@@ -52,7 +52,7 @@ some = pytest.mark.parametrize(
 
 
 @some
-def test_each_scenario_is_remediated_or_left_alone_as_expected_when_no_api_data_is_hidden(name: str) -> None:
+def test_with_complete_api_data_only_the_scenarios_that_allow_remediation_are_remediated(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 

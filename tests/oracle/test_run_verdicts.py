@@ -48,7 +48,7 @@ def test_second_run_also_fails_if_the_control_plane_is_still_down_after_the_firs
 
 @pytest.mark.parametrize(("before", "after"), [(3, 5), (1, 4), (0, 2)])
 @pytest.mark.parametrize("delay", [0, 10])
-def test_a_scale_up_succeeds(before: int, after: int, delay: int) -> None:
+def test_run_succeeds_if_the_worker_pool_is_only_being_scaled_up(before: int, after: int, delay: int) -> None:
     world = Simulation(seed=1, timings=LAB, workers={WORKERS: before})
     scale(world, WORKERS, after)
     world.advance(delay)
@@ -79,7 +79,7 @@ def test_healthy_rollout_or_scale_up_outside_the_runs_scope_does_not_fail_the_ru
 
 
 @pytest.mark.thorough
-def test_budget_violation_by_workers_fails_a_control_plane_run_only_once_its_rollout_has_finished() -> None:
+def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_workers_are_down() -> None:
     world = rolling(CP)
     world.at(10, lambda: world.change(WORKERS, config="next", max_unavailable=3))
     ended = run(world, scope="control-plane")

@@ -67,7 +67,7 @@ def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
 
 @pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
 @pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
-def test_run_stopped_before_the_last_soak_or_health_check_ends_is_completed_by_the_next_run(
+def test_next_run_completes_a_rollout_that_was_stopped_before_its_last_soak_or_health_check_ended(
     wait: dict, delay: int
 ) -> None:
     rollout = Rollout(replace(SINGLE, events=(Event("stop", 1, delay),), **wait))

@@ -76,7 +76,7 @@ OVERRIDDEN = {
 
 
 @pytest.mark.parametrize(("entry", "by_hand", "expected"), **cases(OVERRIDDEN))
-def test_manual_override_counts_as_a_permit_only_for_the_removal_that_it_allows(entry, by_hand, expected):
+def test_manual_override_matches_a_permit_only_if_both_allow_the_same_machine_removal(entry, by_hand, expected):
     assert accounting.overridden(make_poll(cp="old old old+leaving", w=OLD, overrides=[by_hand]), entry) is expected
 
 
@@ -147,7 +147,7 @@ ACCOUNTS = {
 
 
 @pytest.mark.parametrize(("entry", "name", "state", "expected"), **cases(ACCOUNTS))
-def test_machine_removal_is_attributed_only_to_the_permit_that_allowed_it(entry, name, state, expected):
+def test_machine_removal_counts_as_permitted_only_if_the_permit_covers_that_machine(entry, name, state, expected):
     poll = make_poll(**state)
     assert accounting.accounts_for(entry, machine_of(poll, name), poll.snapshot) is expected
 
@@ -190,6 +190,6 @@ def test_machine_removals_without_permit_are_detected(state, names):
     ("state", "names"),
     [({}, ["cp-1"]), ({"permits": [permit("cp-2")]}, ["cp-1"]), ({"permits": [CP1]}, []), (OPEN["cluster"][0], [])],
 )
-def test_control_plane_in_place_updates_without_permit_are_detected(state, names):
+def test_in_place_update_of_a_control_plane_machine_is_reported_if_it_has_no_permit(state, names):
     poll = make_poll(cp="updating old old", w="updating old old", **state)
     assert [m.name for m in accounting.unpermitted_updates(poll.snapshot)] == names

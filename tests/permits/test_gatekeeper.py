@@ -107,21 +107,21 @@ def test_permit_is_granted_only_after_all_objects_are_listed_again():
     assert (step.after_poll(whole=False), step.unrevoked) == (RELIST, [])
 
 
-def test_worker_permit_is_granted_one_poll_after_the_new_machine_set_is_stored_in_the_rollout_permit():
+def test_run_records_the_new_machine_set_first_and_grants_a_worker_permit_only_at_the_next_poll():
     step = Step(w=OLD)
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (RELIST, [], {"w": "w-new"})
     assert (step.after_poll(), step.unrevoked, step.gate.current_sets) == (WAIT, [W2], {"w": "w-new"})
     assert step.events == [PermitChanged(NOON, True, "MachineSet", "w-old", 2)]
 
 
-def test_once_a_worker_permit_is_used_the_start_of_the_machines_replacement_is_logged():
+def test_using_a_worker_permit_records_an_event_that_the_machines_replacement_has_started():
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
     assert (step.after_poll(**DEPARTING), step.gate.current_sets) == (WAIT, {})
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
-def test_step_keeps_the_existing_permits_when_it_updates_the_rollout_permit_after_argo_stop():
+def test_argo_stop_does_not_make_a_running_step_drop_its_existing_permits():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})
     assert (step.after_poll(), step.gate.permits, step.gate.run) == (WAIT, (permit("cp-0"),), "argo/run")
@@ -210,7 +210,7 @@ def test_retry_delay_doubles_up_to_a_minute_and_resets_after_success():
     assert_withheld(step.after_poll(), "no admission policy", 2)
 
 
-def test_step_grants_no_permit_before_it_holds_the_lease_and_fails_if_it_loses_the_lease():
+def test_step_grants_no_permit_unless_it_holds_the_lease():
     step = Step(cp=OLD, acquire=False)
     assert_withheld(step.after_poll(), "the Lease is not held", 15, "fence")
     step.keeper.session.fence.lost = "the Lease was deleted"
@@ -262,13 +262,13 @@ def test_workflow_object_is_read_on_each_poll_while_hooks_are_running():
     assert step.keeper.with_workflow(step.poll()).memory.workflow.display == Display(templates=frozenset({"main"}))
 
 
-def test_run_still_counts_as_suspended_when_its_workflow_cannot_be_read():
+def test_suspended_run_is_assumed_to_stay_suspended_while_its_workflow_cannot_be_read():
     step = Step(**SUSPENDED)
     step.errors["get Workflow"] = [Unreachable("down")]
     assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
 
 
-def test_gatekeeper_skips_reading_the_argo_workflow_if_the_admission_policy_is_not_installed():
+def test_argo_workflow_is_not_fetched_if_the_admission_policy_is_not_installed():
     step = Step(cp=OLD)
     step.policy = None
     step.after_poll()
@@ -301,7 +301,7 @@ def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
 
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
-def test_waiting_run_does_not_try_to_revoke_permits_without_the_lease_or_a_rollout_permit_object(has_lease):
+def test_waiting_run_makes_no_revocation_request_if_it_lacks_the_lease_or_the_rollout_permit(has_lease):
     step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
@@ -309,7 +309,7 @@ def test_waiting_run_does_not_try_to_revoke_permits_without_the_lease_or_a_rollo
     assert step.requests == []
 
 
-def test_step_revokes_its_permits_and_clears_the_needs_attention_alert_when_it_finishes():
+def test_finishing_a_step_revokes_its_permits_and_clears_its_alert():
     step = Step(cp=OLD, memory=HELD_SINCE)
     step.after_poll()
     step.policy = None

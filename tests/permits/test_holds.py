@@ -270,7 +270,7 @@ APPLIES_TO = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize(("state", "rule", "held"), **cases(APPLIES_TO))
-def test_each_rule_that_withholds_permits_applies_to_broken_degraded_or_healthy_machines_as_expected(
+def test_each_blocking_rule_withholds_permits_only_from_machines_in_the_health_states_that_it_covers(
     state, rule, held, kind
 ):
     check("w", {"w": KINDS[kind]} | state, (rule, "") if kind in held.split() else None)

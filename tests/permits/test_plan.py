@@ -48,7 +48,7 @@ PLANS = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(PLANS))
-def test_each_outdated_pool_gets_either_an_allowed_removal_or_a_reason_to_withhold_it(state, expected):
+def test_each_outdated_pool_is_either_allowed_a_removal_or_given_a_reason_to_wait(state, expected):
     turns = plan(make_poll(**state))
     assert [(t.pool.name, " ".join(map(str, t.allowed)), t.hold and t.hold.rule) for t in turns] == expected
 
@@ -78,7 +78,7 @@ def test_control_plane_step_permits_removing_a_worker_only_if_that_worker_is_bro
     assert list(wanted(make_poll(**state), step)) == permits
 
 
-def test_up_to_date_machine_set_is_recorded_only_for_pools_that_have_a_permit():
+def test_gate_looks_up_the_current_machine_set_only_for_worker_pools_that_have_a_permit():
     assert current_sets(make_poll(**BOTH), [permit("cp-1"), permit("x-old", 2)]) == {"x": "x-new"}
 
 
@@ -131,18 +131,18 @@ def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_canno
     assert (found and (found.rule, found.subject)) == expected
 
 
-def test_run_suggests_submitting_with_scope_all_if_a_new_machine_outside_its_scope_must_be_replaced():
+def test_control_plane_only_run_suggests_scope_all_if_a_new_worker_must_be_replaced_again():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
     assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
-def test_pool_counts_as_permanently_blocked_under_rules_such_as_version_skew_that_waiting_cannot_fix(rule):
+def test_pool_counts_as_permanently_blocked_if_waiting_cannot_fix_the_cause(rule):
     assert Turn(make_poll().pools[0], (), (), Finding(rule, "a reason")).final
 
 
 @pytest.mark.parametrize(("successor", "due"), [("new+degraded", True), ("new+rebooting", False)])
-def test_after_machine_hooks_become_due_once_the_replacements_node_is_ready(successor, due):
+def test_after_machine_hooks_may_run_once_the_new_machines_node_is_ready(successor, due):
     stored = [record("w", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(w=f"{successor} new new", records=stored, hooks='{"": {"afterMachine": ["purge"]}}')
     assert (has_work(poll), has_repairs(poll)) == (due, due)

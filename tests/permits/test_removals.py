@@ -58,7 +58,7 @@ CONTROL_PLANE = {
 
 
 @pytest.mark.parametrize(("states", "expected"), CONTROL_PLANE.items())
-def test_next_removal_from_a_control_plane_is_a_single_outdated_or_surplus_machine(states, expected):
+def test_only_one_outdated_or_surplus_control_plane_machine_at_a_time_is_chosen_for_removal(states, expected):
     assert found("cp", cp=states) == ([(permit(expected[0]), *expected)] if expected else [])
 
 
@@ -105,8 +105,6 @@ def test_healthy_worker_is_removed_only_from_the_oldest_machine_set():
 
 
 @pytest.mark.parametrize(("reported", "expected"), [(None, None), (0, 0), (1, 1), (3, 2)])
-def test_permit_records_the_lower_of_the_machine_sets_ready_replicas_and_its_observed_ready_machines(
-    reported, expected
-):
+def test_permit_uses_the_lower_ready_count_if_the_machine_set_status_and_its_machines_disagree(reported, expected):
     ((entry, *_),) = found("w", w="old+broken old old", w_pool=sets(3, 0, ready=reported))
     assert entry.ready == expected

@@ -29,7 +29,7 @@ def close(api):
     return revoke_all(api, api, api.parameters, "done")
 
 
-def test_end_of_a_run_revokes_all_permits_and_clears_the_signal_that_an_operator_is_needed():
+def test_end_of_a_run_revokes_all_permits_and_clears_its_alert_to_the_operator():
     api = with_a_permit(run="argo/earlier")
     api.ahead = timedelta(seconds=7)
     api.put("Lease", ATTENTION, spec={"renewTime": "2026-01-01T11:00:00.000000Z"})
@@ -66,7 +66,7 @@ def test_run_must_hold_the_lease_to_revoke_the_permits_of_another_live_run(holde
     assert api.seconds == (60 if writes and run == "argo/dead" else 0), "only an expired Lease is taken over"
 
 
-def test_failure_to_revoke_permits_is_reported_if_the_lease_of_a_dead_run_cannot_be_taken_over():
+def test_run_reports_that_it_could_not_revoke_a_dead_runs_permits_if_the_lease_takeover_fails():
     api = with_a_permit("argo/dead")
     api.put("Lease", NAME, spec={"holderIdentity": "argo/dead/uid-dead"})
     api.errors["update Lease"] = [Conflict("modified")] * 100
@@ -104,7 +104,7 @@ def test_revoking_permits_fails_without_retry_when_the_lease_is_malformed():
 
 
 @pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
-def test_exiting_step_saves_its_replacement_records_unless_the_stored_ones_changed_since_its_last_poll(stored, names):
+def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_are_unchanged(stored, names):
     api = with_a_permit()
     if stored == "never-written":
         api.edit_gate(records=Records())
@@ -117,7 +117,7 @@ def test_exiting_step_saves_its_replacement_records_unless_the_stored_ones_chang
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
-def test_publishing_that_a_run_needs_an_operator_is_retried_only_after_a_transient_error(error, settled):
+def test_write_to_the_needs_attention_lease_is_retried_after_an_outage_but_not_if_it_is_forbidden(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
     assert try_attention(api, api.parameters, NOON) is settled

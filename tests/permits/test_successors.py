@@ -55,7 +55,7 @@ def test_worker_gets_no_removal_permit_if_cluster_api_could_not_create_its_repla
     assert_findings(no_successor(poll, pool, removals(poll, pool)[0]), expected)
 
 
-def test_rule_that_cluster_api_must_be_able_to_create_a_replacement_applies_only_to_workers():
+def test_control_plane_removal_is_not_blocked_by_the_check_that_a_replacement_can_be_created():
     poll = make_poll(cp=OLD)
     pool = pool_of(poll, "cp")
     assert list(no_successor(poll, pool, removals(poll, pool)[0])) == []
@@ -78,5 +78,5 @@ UNFINISHED = {
 
 
 @pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
-def test_rollout_of_an_unsupported_control_plane_is_inferred_from_versions_and_machine_counts(state, expected):
+def test_unfinished_rollout_of_an_unknown_control_plane_kind_is_detected_from_versions_and_counts(state, expected):
     assert_findings(unfinished_control_plane(make_poll(**UNSUPPORTED | state)), expected)

@@ -17,7 +17,7 @@ def times(permits):
     return [(each.name, each.granted_at, each.revoked_at) for each in permits]
 
 
-def test_only_active_permits_that_are_no_longer_needed_are_revoked():
+def test_unneeded_permits_are_revoked_while_needed_and_already_revoked_ones_are_unchanged():
     after_it = revoked([CP1, permit("cp-2", revoked=7), W2], NOON, [W2])
     assert [each.revoked_at for each in after_it] == [NOON, after(-7), None]
 
@@ -40,11 +40,11 @@ GRANTS = {
 
 
 @pytest.mark.parametrize(("before", "expected"), **cases(GRANTS))
-def test_granting_prunes_expired_and_obsolete_permits(before, expected):
+def test_granting_a_permit_also_drops_expired_and_obsolete_permits_from_the_list(before, expected):
     assert times(granted(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
-def test_granting_a_permit_raises_assertion_error_unless_all_objects_were_freshly_listed():
+def test_granting_a_permit_based_on_cached_objects_raises_an_assertion_error():
     with pytest.raises(AssertionError, match="fresh lists"):
         granted(make_poll(cp=OLD, whole=False), [CP1])
 

@@ -79,7 +79,7 @@ ANNOTATIONS = {
 
 
 @pytest.mark.parametrize(("state", "rule", "machine", "change"), **cases(ANNOTATIONS))
-def test_run_suggests_the_delete_machine_annotation_if_the_provider_may_pick_the_wrong_machine(
+def test_run_suggests_the_delete_machine_annotation_to_steer_the_provider_to_the_permitted_machine(
     state, rule, machine, change
 ):
     (found,) = unused_permits(make_poll(**state))
@@ -88,14 +88,14 @@ def test_run_suggests_the_delete_machine_annotation_if_the_provider_may_pick_the
 
 
 @pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])
-def test_unused_permit_message_suggests_a_controller_log_command_for_every_provider(provider):
+def test_message_about_an_unused_permit_suggests_reading_the_logs_of_the_providers_controller(provider):
     pool = {"provider": provider, "kind": registry.of_provider(provider).kind.name}
     (found,) = unused_permits(make_poll(**control_plane(3600, pool)))
     assert " logs deployment/" in found.text
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])
-def test_run_allows_a_controller_17_minutes_to_use_its_permit_regardless_of_the_sync_period(period):
+def test_unused_permit_is_attributed_to_controller_back_off_for_up_to_17_minutes(period):
     waits = [may_still_retry(make_poll(**workers(minutes * 60, sync_period=period))) for minutes in (16, 17)]
     assert waits == [True, False]
 

@@ -23,5 +23,5 @@ def test_machines_of_a_changed_pool_are_outdated_and_no_others() -> None:
     assert [replace(machine, outdated=()) for machine in after.machines] == list(seen.machines)
 
 
-def test_empty_change_list_leaves_snapshot_unchanged() -> None:
+def test_commit_without_changes_leaves_the_predicted_cluster_state_unchanged() -> None:
     assert applied(snapshot(), ()) == snapshot()

@@ -52,7 +52,7 @@ def test_self_managed_cluster_is_detected_from_node_annotations(nodes: Any, expe
     assert expected in found
 
 
-def test_no_self_managed_warning_when_nothing_is_outdated() -> None:
+def test_plan_does_not_warn_that_a_cluster_manages_itself_if_no_machine_is_outdated() -> None:
     simulation = world("converged")
     simulation.nodes = [of_cluster_named("homelab")]
     assert concerns(ahead(simulation)) == ()
@@ -101,7 +101,7 @@ def test_active_run_is_noted_but_plan_stays_feasible() -> None:
     assert (found.result.exit, "is active" in said(found)) == (0, True)
 
 
-def test_plan_warns_that_refusal_is_provisional_while_a_machines_status_is_stale() -> None:
+def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_status_is_stale() -> None:
     """Check that `plan` marks its refusal as provisional when two machines are down and the state of a third is not yet
     known.
     """
@@ -121,7 +121,7 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     assert (found.exit, found.insights[0].rule) == (3, "fence")
 
 
-def test_plan_for_workers_only_lists_no_control_plane_pool_but_notes_that_workers_wait_for_it() -> None:
+def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
     found = of_cluster(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
     assert "until the whole control plane" in found.insights[0].what

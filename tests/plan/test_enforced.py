@@ -34,7 +34,7 @@ def change(folder: Path, before: str, after: dict[str, str]) -> Files:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("before", "after"), [(True, True), (False, True), (True, False)])
-def test_plan_assumes_watch_mode_for_a_commit_that_adds_or_removes_the_admission_policy(
+def test_plan_assumes_enforce_mode_only_if_the_gate_exists_both_before_and_after_the_commit(
     tmp_path: Path, before: bool, after: bool
 ) -> None:
     found = of_files(change(tmp_path, GATED if before else CLUSTER, newer("workers", text=GATED if after else CLUSTER)))
@@ -52,7 +52,7 @@ def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_config
 
 
 @pytest.mark.thorough
-def test_plan_shows_a_workers_only_commit_as_pending_and_suggests_submitting_a_workers_run(tmp_path: Path) -> None:
+def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_workers(tmp_path: Path) -> None:
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
     live.poller.observer.parameters = parameters(enforce="true")
     plan = of_cluster(look_ahead(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))

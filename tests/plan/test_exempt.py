@@ -59,7 +59,7 @@ def test_verify_reports_ondelete_workers_as_a_warning_in_enforce_mode_and_an_err
 
 
 @pytest.mark.parametrize(("exempt", "parallel"), [({}, True), (WORKERS, False)])
-def test_exempt_pool_may_change_in_the_same_commit_as_another_pool_in_watch_mode(
+def test_verify_does_not_count_an_exempt_pool_when_it_checks_for_parallel_rollouts_in_watch_mode(
     tmp_path: Path, exempt: dict[str, object], parallel: bool
 ) -> None:
     text = with_template(CLUSTER, exempt, enforce=False)
@@ -84,7 +84,7 @@ def test_plan_reports_that_a_pool_exempt_from_the_gate_can_roll_out_without_perm
 
 
 @pytest.mark.parametrize(("others", "level", "code"), [(True, "warning", 0), (False, "error", 3)])
-def test_plan_fails_if_the_only_changed_pool_has_max_surge_one_but_just_warns_if_others_change_too(
+def test_plan_treats_max_surge_one_as_an_error_only_if_no_other_pool_changes_in_the_commit(
     tmp_path: Path, others: bool, level: str, code: int
 ) -> None:
     text = GATED.replace(*SURGE)

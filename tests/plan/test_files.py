@@ -167,7 +167,7 @@ def test_plan_reports_a_failed_kustomize_build_as_an_error(tmp_path: Path) -> No
 
 
 @pytest.mark.thorough
-def test_plan_objects_to_a_minor_upgrade_if_argo_cd_would_wait_for_machine_deployments_to_be_healthy(
+def test_plan_command_rejects_a_minor_upgrade_that_would_deadlock_the_argo_cd_sync(
     tmp_path: Path,
 ) -> None:
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])

@@ -63,7 +63,7 @@ def test_plan_reports_that_protect_would_reject_a_pool_deletion_or_a_large_scale
 
 
 @pytest.mark.thorough
-def test_plan_predicts_no_rejected_pool_deletion_if_argo_cd_would_not_prune_the_removed_pool(
+def test_plan_does_not_treat_a_pool_removed_from_git_as_deleted_if_argo_cd_would_not_prune_it(
     tmp_path: Path,
 ) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(), CLUSTER + gate(), ARGO))) == []
@@ -71,7 +71,7 @@ def test_plan_predicts_no_rejected_pool_deletion_if_argo_cd_would_not_prune_the_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("added", [True, False])
-def test_plan_does_not_predict_a_blocked_pool_deletion_in_a_commit_that_also_toggles_protection(
+def test_plan_does_not_flag_a_pool_deletion_if_the_same_commit_turns_protection_on_or_off(
     tmp_path: Path, added: bool
 ) -> None:
     assert rejected(of_files(commit(tmp_path, RENAMED + gate(protect=added), CLUSTER + gate(protect=not added)))) == []

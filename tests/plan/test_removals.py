@@ -112,7 +112,7 @@ def test_machines_of_a_renamed_pool_count_as_deleted_unless_gitops_pruning_is_kn
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("by", [ARGO, FLUX])
-def test_pruned_cluster_deletes_all_its_pools(by: str, tmp_path: Path) -> None:
+def test_plan_lists_all_pools_as_deleted_if_a_commit_removes_their_cluster(by: str, tmp_path: Path) -> None:
     assert deleted(of_files(commit(tmp_path, without("Cluster"), by=by))) == POOLS
 
 
@@ -138,7 +138,7 @@ def test_topology_scale_down_and_removed_deployment_are_reported_as_deletions(tm
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("after", "held"), [(control_plane(3, GATED), True), (GATED.replace(": 4\n", ": 2\n"), False)])
-def test_control_plane_scale_down_needs_a_submitted_run_but_worker_scale_down_does_not(
+def test_plan_suggests_the_submit_command_for_scaling_down_the_control_plane_but_not_the_workers(
     after: str, held: bool, tmp_path: Path
 ) -> None:
     found = of_files(commit(tmp_path, after, control_plane(5, GATED) if held else GATED))

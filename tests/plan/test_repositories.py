@@ -56,7 +56,7 @@ def test_cluster_class_version_upgrade_is_feasible_with_its_pools_replaced_in_se
     )
 
 
-def test_plan_lists_no_replacements_for_cluster_class_pools_that_are_new_or_have_zero_replicas(tmp_path: Path) -> None:
+def test_plan_predicts_no_machine_replacements_for_a_new_or_empty_cluster_class_pool(tmp_path: Path) -> None:
     empty = topology.CLUSTER.replace("name: one", "name: one\n        replicas: 0")
     after = empty.replace(*UPGRADE)
     before = topology.TREE | CLASS_SURGING | {"lab.yaml": empty.partition("      - name: two")[0]}
@@ -246,7 +246,7 @@ def test_a_tree_with_only_flux_gets_no_findings_about_argo_cd(tmp_path: Path) ->
 @pytest.mark.parametrize(
     "trace", [{"app.yaml": application("apps", "path: apps")}, {"lab/all.yaml": CLUSTER.replace('"-1"', '"9"')}]
 )
-def test_argo_cd_sync_waves_are_checked_in_a_flux_repository_that_has_an_application_or_a_sync_wave(
+def test_sync_waves_are_checked_in_a_flux_repository_that_also_shows_signs_of_using_argo_cd(
     trace: Manifests, tmp_path: Path
 ) -> None:
     assert "error" in levels(tmp_path, FLUX_ONLY | trace, "waves")

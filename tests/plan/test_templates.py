@@ -62,7 +62,7 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
 
 
 @pytest.mark.parametrize("after", [{"lab/all.yaml": POOLS}, pointed("workers")], ids=["same", "renamed"])
-def test_new_bootstrap_template_does_not_make_an_external_machine_template_count_as_missing(
+def test_plan_does_not_report_a_machine_template_that_was_never_in_the_repository_as_missing(
     after: Manifests, tmp_path: Path
 ) -> None:
     renamed = {"lab/all.yaml": after["lab/all.yaml"].replace("homelab-v1", "homelab-v2")}
@@ -105,7 +105,7 @@ def test_misspelt_template_reference_in_a_cluster_class_makes_the_plan_infeasibl
 
 
 @pytest.mark.parametrize(("waiver", "code"), [("missing-template/homelabx", 0), ("missing-template/other", 3)])
-def test_precondition_waiver_in_the_workflow_template_also_applies_to_plan(
+def test_plan_ignores_a_missing_template_if_the_workflow_template_waives_that_precondition(
     waiver: str, code: int, tmp_path: Path
 ) -> None:
     clusters = [{"name": "homelab", "infrastructure": METAL, "enforce": True}]

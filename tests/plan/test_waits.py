@@ -53,7 +53,7 @@ def test_plan_lists_windows_soak_times_approvals_health_checks_and_hooks(tmp_pat
         (["sat 22:00 2h", "sun 00:00 2h"], "info"),
     ],
 )
-def test_plan_rejects_a_maintenance_window_that_is_too_short_for_a_health_checks_stable_for_period(
+def test_plan_fails_if_a_maintenance_window_is_too_short_for_a_health_check_to_become_stable(
     windows: list[str], level: str, tmp_path: Path
 ) -> None:
     found = planned(tmp_path, windows=windows, checks=[SLOW])
@@ -62,7 +62,7 @@ def test_plan_rejects_a_maintenance_window_that_is_too_short_for_a_health_checks
 
 
 @pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
-def test_plan_refuses_a_window_too_short_for_a_pools_health_check_only_if_that_pool_rolls_out(
+def test_plan_fails_if_the_maintenance_window_is_too_short_for_the_health_check_of_a_changed_pool(
     pool: str, code: int, tmp_path: Path
 ) -> None:
     cluster = {"workers": [POOL | {"name": "homelab-storage", "checks": [SLOW]}]}
@@ -74,6 +74,6 @@ def test_too_short_maintenance_window_does_not_make_plan_infeasible_in_watch_mod
     assert (found.exit, by_rule(found)) == (0, {"window": "homelab: windows: sat 22:00 30s"})
 
 
-def test_plan_warns_that_waits_are_not_checked_if_repository_lacks_the_workflow_template(tmp_path: Path) -> None:
+def test_plan_warns_that_it_cannot_predict_delays_if_the_repository_lacks_the_workflow_template(tmp_path: Path) -> None:
     found = of_files(change(tmp_path, GATED, newer("workers", text=GATED)))
     assert ["not checked" in each.what for each in found.insights if each.level == "warning"] == [True]

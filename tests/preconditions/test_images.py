@@ -91,7 +91,7 @@ def challenge(realm: str) -> bytes:
         ([reply(302), reply(200)], [UNKNOWN]),
     ],
 )
-def test_http_response_for_the_image_url_determines_the_result_of_the_image_precondition(
+def test_image_precondition_maps_each_http_response_to_passed_failed_skipped_or_unknown(
     server: Faulty, script: list[Reply], expected: list[Status]
 ) -> None:
     server.script = list(script)
@@ -185,7 +185,7 @@ def test_image_is_not_looked_up_if_its_precondition_is_waived(server: Faulty) ->
     assert (statuses(metal3(f"{server.url}/os"), waive="missing-image/*/os"), server.seen) == ([SKIPPED], [])
 
 
-def test_image_existence_check_neither_passes_nor_fails_if_the_pools_image_cannot_be_determined() -> None:
+def test_image_check_is_skipped_or_inconclusive_if_the_pools_image_cannot_be_determined() -> None:
     assert statuses(workers("DevMachineTemplate", {})) == [SKIPPED]
     assert statuses(workers("DevMachineTemplate", {}, {})) == [SKIPPED]
     assert statuses(workers("Metal3MachineTemplate", {"customDeploy": {"method": "x"}})) == [SKIPPED]

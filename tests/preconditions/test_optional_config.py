@@ -41,7 +41,7 @@ def test_kubeconfig_secret_for_disruption_budgets_is_mounted_in_preflight_and_th
     assert "preflight" not in steps_with(site, "token")
 
 
-def test_config_may_not_use_the_admin_kubeconfig_secret_for_the_disruption_budget_precondition(tmp_path: Path) -> None:
+def test_config_fails_to_load_if_the_disruption_budget_precondition_uses_the_admin_kubeconfig(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match=r"preconditions\.disruptionBudgets\.secret"):
         loaded(tmp_path, disruptionBudgets={"secret": "homelab-kubeconfig"})
 

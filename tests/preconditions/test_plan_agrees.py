@@ -89,7 +89,7 @@ HEALTHY = ["patch", "minor", "patch in two commits", "minor in two commits", "te
 
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("change", HEALTHY)
-def test_healthy_rollout_succeeds_with_a_config_that_has_no_preconditions_key(change, seed):
+def test_healthy_rollout_succeeds_if_no_preconditions_are_configured(change, seed):
     """Check that a healthy rollout succeeds without the `preconditions` and `waive` parameters, as with a config file
     that lacks the `preconditions` key.
     """

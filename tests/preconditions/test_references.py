@@ -92,7 +92,7 @@ def test_metal3_data_template_must_exist(lab, template, pool):
     assert lab.results() == []
 
 
-def test_misspelt_template_kind_withholds_all_permits(lab):
+def test_no_permit_is_granted_if_the_kind_in_an_infrastructure_ref_is_misspelt(lab):
     lab.machine["infrastructureRef"]["kind"] = "Metal3MashineTemplate"
     lab.unserved.add("Metal3MashineTemplate")
     (only,) = lab.outcomes()
@@ -111,7 +111,7 @@ def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_p
     ]
 
 
-def test_precondition_result_is_unknown_when_the_api_is_unreachable(lab, monkeypatch):
+def test_template_references_precondition_has_an_unknown_result_if_the_api_is_unreachable(lab, monkeypatch):
     def refuse(_request):
         raise Unreachable("connection refused")
 
@@ -159,7 +159,7 @@ DATA_KEYS = dict.fromkeys(("value", "userData", "metaData", "networkData"), PASS
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
-def test_referenced_secret_must_exist(lab, pool, refer):
+def test_precondition_fails_if_a_referenced_secret_does_not_exist(lab, pool, refer):
     refer(lab)
     assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
     assert ("vault" in lab.outcomes()[0].text, permitted(lab.probed())) == (True, [])
@@ -219,7 +219,7 @@ def test_malformed_template_gives_unknown_result_without_revealing_its_content(l
 @pytest.mark.parametrize(
     ("waive", "expected"), [("missing-template", []), ("missing-template,missing-secret", ["cp-1"])]
 )
-def test_error_while_looking_up_templates_and_secrets_blocks_permits_unless_both_checks_are_waived(
+def test_failed_reference_lookup_blocks_permits_unless_missing_templates_and_secrets_are_both_waived(
     lab, waive, expected
 ):
     lab.spec(BOOTSTRAP, "workers-2").update(MALFORMED["files"])

@@ -106,7 +106,7 @@ CONTROL_PLANE = {
 
 
 @pytest.mark.parametrize(("versions", "expected"), **cases(CONTROL_PLANE))
-def test_control_plane_moves_by_at_most_one_minor_version(versions, expected):
+def test_control_plane_gets_no_permit_if_it_would_skip_a_minor_version_or_be_downgraded_by_one(versions, expected):
     poll = versioned(versions, "-")
     assert reasons(poll) == expected
     assert bool(permitted(poll)) == (not expected)
@@ -140,13 +140,13 @@ UNDO = {
 
 
 @pytest.mark.parametrize(("states", "expected"), **cases(UNDO))
-def test_reverting_a_control_plane_upgrade_counts_as_a_downgrade_once_all_new_machines_have_joined(states, expected):
+def test_reverting_a_control_plane_upgrade_is_a_downgrade_once_every_machine_has_joined_the_cluster(states, expected):
     poll = versioned("36 > 35", "35", states={"cp": states}, records=[record("cp", "cp-3", was_ready=False)])
     assert reasons(poll) == expected
 
 
 @pytest.mark.parametrize(("joined", "expected"), [(False, []), (True, ["downgrade"])])
-def test_reverting_an_upgrade_counts_as_a_downgrade_once_every_control_plane_machine_has_a_node(joined, expected):
+def test_reverting_the_version_counts_as_a_downgrade_once_all_upgraded_control_plane_machines_joined(joined, expected):
     poll = versioned("36 36 36 > 35")
     *others, last = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     machines = (*others, last if joined else replace(last, node=""))
@@ -181,7 +181,7 @@ WORKERS = {
 
 
 @pytest.mark.parametrize(("cp", "w", "expected"), **cases(WORKERS))
-def test_workers_stay_within_three_minor_versions_behind_the_control_plane(cp, w, expected):
+def test_no_permit_is_granted_if_workers_would_be_over_three_minor_versions_behind_the_control_plane(cp, w, expected):
     poll = versioned(cp, w)
     assert reasons(poll) == expected
     assert bool(permitted(poll)) == (not expected)
@@ -194,7 +194,7 @@ def test_kubelet_version_skew_message_names_the_worker_pool_and_both_kubernetes_
 
 
 @pytest.mark.parametrize("pool", [PAUSED, {"wrong_strategy": "maxSurge is 1"}], ids=["paused", "surging"])
-def test_too_old_kubelets_block_a_control_plane_upgrade_even_in_a_paused_or_surging_pool(pool):
+def test_too_old_kubelets_block_a_control_plane_upgrade_even_if_the_run_cannot_roll_out_their_pool(pool):
     poll = versioned("35 > 36", "35", "32", x_pool=pool)
     assert (reasons(poll), permitted(poll)) == (["kubelet-skew"], [])
 
@@ -305,7 +305,7 @@ def test_failed_precondition_does_not_end_the_run_while_a_replacement_is_in_prog
     assert (permitted(poll), dead_end(poll)) == ([], None)
 
 
-def test_missing_template_is_reported_as_the_reason_why_a_pool_without_a_new_machine_set_is_blocked():
+def test_run_blames_a_missing_template_when_a_pool_has_no_new_machine_set():
     poll = probed(failed("w"), w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
     (turn,) = plan(poll)
     assert (turn.hold.rule, [each.rule for each in turn.waits]) == ("missing-template", ["missing-template"])
@@ -330,7 +330,7 @@ IGNORED = {
 
 @pytest.mark.parametrize("rule", ["missing-template", "talos-config"])
 @pytest.mark.parametrize("state", **cases(IGNORED))
-def test_failed_precondition_blocks_no_permit_if_the_run_replaces_no_machine_in_that_pool(state, rule):
+def test_failed_precondition_is_ignored_for_a_pool_that_the_run_does_not_roll_out(state, rule):
     poll = probed(failed("x", rule), cp=OLD, **state)
     assert (permitted(poll), reasons(poll)) == (["cp-1"], [])
 
@@ -339,7 +339,7 @@ def test_failed_precondition_of_an_exempt_control_plane_does_not_block_the_run()
     assert reasons(probed(failed("cp"), cp=OLD, cp_pool={"exempt": True}, w=OLD)) == []
 
 
-def test_failed_precondition_of_one_worker_pool_blocks_all_permits_of_a_workers_run():
+def test_failed_precondition_of_one_worker_pool_blocks_permits_for_all_worker_pools():
     poll = probed(failed("x"), w=OLD, x=OLD, scope="workers")
     assert (permitted(poll), reasons(poll)) == ([], ["missing-template"])
 

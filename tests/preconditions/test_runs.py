@@ -57,7 +57,7 @@ def test_upgrade_that_skips_a_minor_version_succeeds_if_the_user_waives_that_pre
     lab.run(waive="minor-skip").succeeded()
 
 
-def test_commit_that_skips_a_minor_version_stops_the_rollout_and_a_new_run_succeeds_once_it_is_fixed():
+def test_commit_that_skips_a_minor_version_stops_the_rollout_until_the_version_is_fixed():
     lab = Probing()
     upgrade(lab, "v1.36.0")
     lab.on_ready("cp-4", lambda: lab.change("cp", version="v1.37.0"))
@@ -157,7 +157,7 @@ def test_deleted_template_revokes_an_unused_permit(pool):
     assert (only.ended - only.at <= RECHECK, lab.removed, lab.unrevoked, run.exit) == (True, [], [], None)
 
 
-def test_server_error_for_a_template_revokes_an_unused_permit_and_the_run_waits(monkeypatch):
+def test_unused_permit_is_revoked_if_a_precondition_cannot_be_checked_because_of_an_api_error(monkeypatch):
     def fail(_request):
         raise Unreachable("HTTP 500: conversion webhook failed")
 
@@ -197,7 +197,7 @@ def test_missing_template_of_a_paused_pool_does_not_block_other_pools():
 # The wait
 
 
-def test_start_and_before_machine_hooks_run_only_once_the_missing_template_exists():
+def test_no_hook_runs_while_a_machine_template_is_missing():
     lab = misspelt(lab=ProbingWithHooks, workers={"w": 1})
     lab.at(600, lambda: lab.create_template("typo"))
     lab.run().succeeded()
@@ -226,7 +226,7 @@ def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_rem
     assert (len(lab.called(BEFORE)), untouched(lab)) == (1, True)
 
 
-def test_approval_is_requested_only_once_the_template_exists():
+def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
     lab, asked = misspelt(), []
     lab.at(900, lambda: lab.create_template("typo"))
     lab.once(lambda: lab.runs and lab.runs[-1].approval, lambda: asked.append(lab.seconds))
@@ -252,7 +252,7 @@ def test_missing_template_is_notified_once_within_minutes(wait):
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_run_waits_for_missing_template_beyond_its_timeouts_and_raises_an_alert(pool):
+def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_missing(pool):
     lab, alerts = misspelt(pool), []
     lab.at(1.5 * HOUR, lambda: (alerts.append(lab.alerting), lab.create_template("typo")))
     lab.run(2 * HOUR, deadline="20m").succeeded()

@@ -37,7 +37,7 @@ def held(minutes: float | None, *waits: Wait) -> Poll:
         ([SOAK], False, None, None),
     ],
 )
-def test_waiting_for_an_approval_or_a_failing_check_starts_the_countdown_to_paging_an_operator(
+def test_timer_for_paging_an_operator_starts_when_a_run_waits_for_approval_or_a_failing_check(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     assert [held_since(held(minutes), iter(waits), moving=moving) for minutes in (None, 10)] == [started, continued]
@@ -61,7 +61,7 @@ def stabilizing(seconds: float) -> Wait:
         ([SOAK], False, None, None),
     ],
 )
-def test_run_keeps_its_first_estimate_of_when_health_checks_will_have_passed_for_long_enough(
+def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_polls(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
     found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
@@ -78,7 +78,7 @@ def test_run_keeps_its_first_estimate_of_when_health_checks_will_have_passed_for
         (Wait("window", "", until=after(6)), NOON, None),
     ],
 )
-def test_run_counts_as_possibly_needing_an_operator_once_a_health_checks_stable_for_timer_is_reset(
+def test_timer_for_paging_an_operator_starts_when_a_health_check_restarts_its_stable_for_period(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
     assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
@@ -119,7 +119,7 @@ def test_time_that_a_run_has_been_blocked_is_never_negative(minutes: int | None,
         (55, [FAILING, URGENT], [URGENT]),
     ],
 )
-def test_blocked_run_alerts_the_operator_after_55_minutes_or_at_once_if_the_cause_is_urgent(
+def test_blocked_run_alerts_the_operator_after_55_minutes_but_immediately_for_an_urgent_cause(
     minutes: int | None, waits: list[Wait], expected: list[Wait]
 ) -> None:
     assert overdue(held(minutes, *waits)) == expected

@@ -46,15 +46,13 @@ NOT_SEEN = "this run did not see the check pass until w-1 failed"
     ("pools", "names"),
     [([CP_KEY], "all etcd typo"), ([WORKERS_KEY], "all disks typo"), ([CP_KEY, WORKERS_KEY], "all etcd disks typo")],
 )
-def test_health_check_applies_to_its_named_pool_or_to_all_pools_if_that_name_is_absent_or_unknown(
-    pools: list[str], names: str
-) -> None:
+def test_health_check_applies_to_all_pools_unless_it_names_an_existing_pool(pools: list[str], names: str) -> None:
     keys = {"all": "", "etcd": CP_KEY, "disks": WORKERS_KEY, "typo": "workers/misspelled"}
     poll = make_poll(checks={check(name, pool=key): None for name, key in keys.items()})
     assert [each.name for each in checks_of(poll, pools)] == names.split()
 
 
-def test_longest_time_that_health_checks_must_keep_passing_is_computed_for_each_pool() -> None:
+def test_pool_uses_the_longest_stable_for_period_among_its_own_health_checks() -> None:
     poll = make_poll(checks={check("a", 30, pool=CP_KEY): None, check("b", 90, pool=CP_KEY): None})
     assert longest_stable_for(poll, CP_POOL) == timedelta(seconds=90)
     assert longest_stable_for(poll, WORKER_POOL) == timedelta(0)
@@ -103,7 +101,7 @@ def test_waiting_for_a_soak_is_never_treated_as_a_failing_health_check() -> None
         ((), {}, [NOT_SEEN]),
     ],
 )
-def test_failing_check_is_skipped_for_a_broken_machine_only_if_it_passed_until_the_machine_broke(
+def test_broken_machine_may_skip_a_failing_health_check_only_if_the_check_passed_before_it_broke(
     passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900, **node)
@@ -120,7 +118,7 @@ def test_failing_check_is_skipped_for_a_broken_machine_only_if_it_passed_until_t
         (True, [W_2, W_3, hostless("w-4")], []),
     ],
 )
-def test_skip_for_repair_option_applies_only_if_all_machines_but_the_broken_one_are_available(
+def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_machines_are_available(
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
@@ -128,7 +126,7 @@ def test_skip_for_repair_option_applies_only_if_all_machines_but_the_broken_one_
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
-def test_run_remembers_the_last_pass_only_of_health_checks_that_a_repair_may_skip() -> None:
+def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})

@@ -63,7 +63,7 @@ def advanced(poll: Poll) -> Poll:
         ),
     ],
 )
-def test_surplus_worker_does_not_count_against_the_budget_while_it_starts_or_has_no_host(
+def test_extra_worker_that_is_still_starting_does_not_count_against_the_unavailability_budget(
     machines: list[Machine], facts: dict[str, Any], counted: list[str]
 ) -> None:
     assert [each.name for each in budgets(make_poll(*machines, **facts))[-1].not_ready] == counted
@@ -82,7 +82,7 @@ def test_run_postpones_a_pool_with_nonzero_max_surge_while_other_pools_can_roll_
 
 
 @pytest.mark.parametrize(("unsupported", "before", "size"), [("", 0, 0), ("no adapter", 0, 2), ("no adapter", 3, 3)])
-def test_run_remembers_the_largest_size_that_it_has_seen_of_an_unsupported_control_plane(
+def test_run_remembers_the_peak_machine_count_of_a_control_plane_of_an_unsupported_kind(
     unsupported: str, before: int, size: int
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)

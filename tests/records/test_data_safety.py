@@ -67,7 +67,7 @@ OUTDATED = ("version",)
         (W_2, Loss.DEGRADED, [], False),
     ],
 )
-def test_machine_that_is_broken_or_holds_no_data_may_be_removed_without_waiting_for_its_turn(
+def test_machine_that_is_broken_or_holds_no_data_may_be_removed_ahead_of_the_rollout_order(
     going: Machine, loss: Loss, stored: list[Replacement], skips: bool
 ) -> None:
     assert skips_the_queue(make_poll(W_2, W_3, records=stored), removal(going, loss=loss)) is skips
@@ -84,7 +84,7 @@ def test_machine_that_is_broken_or_holds_no_data_may_be_removed_without_waiting_
         ("", Loss.BROKEN, 1, False),
     ],
 )
-def test_control_plane_waits_for_an_unfinished_worker_replacement_if_either_pool_has_a_soak_time(
+def test_control_plane_with_a_soak_time_waits_for_an_unfinished_worker_replacement(
     guarded: str, loss: Loss, budget: int, holds: bool
 ) -> None:
     poll = make_poll(W_2, W_3, records=[vacant()], soak={guarded: "1m"}, max_concurrent_unavailable=budget)
@@ -146,7 +146,7 @@ def test_control_plane_health_check_also_blocks_workers_during_a_control_plane_r
         ([machine("w-1", ready_since=None), machine("cp-1", ready_since=None)], [], None),
     ],
 )
-def test_health_checks_stable_for_timer_restarts_when_a_machine_is_removed_or_becomes_ready(
+def test_stable_for_period_of_a_health_check_restarts_when_a_machine_is_removed_or_becomes_ready(
     machines: list[Machine], stored: list[Replacement], left: int | None
 ) -> None:
     poll = make_poll(*machines, records=stored, checks={CEPH: passing(900)})
@@ -158,7 +158,7 @@ def test_health_checks_stable_for_timer_restarts_when_a_machine_is_removed_or_be
     [(100, 100, True, False), (100, 99, True, True), (100, 100, False, True), (9000, 9000, True, True)],
     ids=["scale-up", "older than the run", "successor", "established"],
 )
-def test_health_check_must_pass_again_after_a_replacement_is_ready_but_not_after_another_pool_scales_up(
+def test_scale_up_of_another_pool_does_not_restart_the_period_that_a_health_check_must_pass_for(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
     memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
@@ -261,7 +261,7 @@ def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
 
 
 @pytest.mark.parametrize(("node", "count"), [(Ready.TRUE, 1), (Ready.FALSE, 0)])
-def test_pending_after_machine_hooks_do_not_block_removing_a_new_machine_whose_node_is_not_ready(
+def test_new_machine_whose_node_is_not_ready_may_be_removed_before_its_after_machine_hooks_have_run(
     node: Ready, count: int
 ) -> None:
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]

@@ -67,7 +67,7 @@ def test_machine_health_is_classified_from_its_conditions_and_how_long_they_have
         (machine("w-1", has_host=False), False),
     ],
 )
-def test_only_a_worker_that_lacks_both_a_node_and_a_host_counts_as_never_having_joined_the_cluster(
+def test_worker_without_a_node_and_without_a_host_counts_as_never_having_joined_the_cluster(
     one: Machine, expected: bool
 ) -> None:
     assert health.never_had_a_node(one) is expected
@@ -109,7 +109,7 @@ def test_machine_counts_as_last_changed_when_it_was_created_or_finished_an_in_pl
         ([ready("w-1", 20, update_changed_at=ago(40))], 70),
     ],
 )
-def test_run_computes_the_time_until_the_next_machine_will_count_as_stable_down_or_broken(
+def test_next_health_change_is_the_earliest_time_at_which_a_machine_becomes_stable_down_or_broken(
     machines: list[Machine], seconds: float | None
 ) -> None:
     assert health.next_change(make_poll(*machines)) == (

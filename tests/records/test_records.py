@@ -126,7 +126,7 @@ def test_replacement_is_overdue_after_the_progress_timeout_plus_configured_delay
 
 
 @pytest.mark.parametrize("changes", [{"successor": ""}, {"was_ready": False}, {"pool": "workers/deleted"}])
-def test_replacement_can_be_overdue_only_if_its_pool_exists_and_its_new_machine_has_been_ready(
+def test_replacement_is_not_overdue_if_its_new_machine_was_never_ready_or_its_pool_is_gone(
     changes: dict[str, Any],
 ) -> None:
     assert not has_overrun(make_poll(), replace(succeeded("w-0", "w-1"), **changes))
@@ -164,7 +164,7 @@ def test_unfinished_replacement_of_one_machine_blocks_the_removal_of_other_machi
 @pytest.mark.parametrize(
     ("outdated", "was_ready", "awaits"), [("w-1", False, True), ("w-1", True, False), ("w-2", False, False)]
 )
-def test_worker_replacement_waits_for_the_control_plane_if_its_machine_is_outdated_and_was_never_ready(
+def test_outdated_new_worker_that_was_never_ready_must_wait_for_the_control_plane_upgrade(
     outdated: str, was_ready: bool, awaits: bool
 ) -> None:
     workers = [failed(name, 50, outdated=("version",) if name == outdated else ()) for name in ("w-1", "w-2")]
@@ -191,7 +191,7 @@ def test_replacement_stays_unfinished_while_its_after_machine_hooks_are_pending(
     assert [each.rule for each in closing_waits_of(poll, record)] == ["hook"] * ("hooks" in waiting_for)
 
 
-def test_replacement_with_pending_hooks_stays_unfinished_even_if_its_new_machine_has_disappeared() -> None:
+def test_replacement_keeps_waiting_for_its_hooks_even_if_its_new_machine_has_disappeared() -> None:
     record = succeeded("w-0", "w-9", pending=(Departure("w-0"),), available_at=ago(10))
     assert [each.rule for each in closing_waits_of(make_poll(**hooks()), record)] == ["hook"]
 

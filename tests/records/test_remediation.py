@@ -70,7 +70,7 @@ def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: t
         (BROKEN, [], {**FAILS, "pools": (CP_POOL, pool(WORKERS, name="other"))}, []),
     ],
 )
-def test_stuck_machine_is_not_deleted_if_a_health_check_blocks_it_or_no_new_machine_could_be_created(
+def test_enforce_mode_can_block_the_deletion_of_a_stuck_machine_but_not_its_reboot(
     stuck: Machine, others: list[Machine], facts: dict[str, Any], expected: list[str]
 ) -> None:
     poll = make_poll(stuck, *others, **facts)

@@ -171,7 +171,7 @@ def test_unfinished_replacements_are_inferred_from_the_live_machines_if_no_run_s
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_new_control_plane_machine_is_assumed_to_be_a_replacement_while_a_worker_is_outdated(
+def test_recently_created_control_plane_machine_is_taken_as_a_replacement_if_workers_are_outdated(
     pools: Any,
 ) -> None:
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)
@@ -179,7 +179,7 @@ def test_new_control_plane_machine_is_assumed_to_be_a_replacement_while_a_worker
 
 
 @pytest.mark.parametrize(("order", "expected"), [("other", []), ("homelab-workers", [successor()])])
-def test_new_worker_is_assumed_to_be_a_replacement_if_a_pool_that_rolls_out_later_is_still_outdated(
+def test_recently_created_worker_is_taken_as_a_replacement_if_a_later_pool_is_still_outdated(
     order: str, expected: list[Replacement]
 ) -> None:
     pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
@@ -194,7 +194,7 @@ def test_missing_control_plane_machine_gets_a_replacement_record_with_a_placehol
 
 
 @pytest.mark.parametrize(("age", "expected"), [(969, [successor("cp-1")]), (970, [])])
-def test_machine_of_an_up_to_date_pool_counts_as_new_only_if_it_is_30_s_younger_than_an_outdated_one(
+def test_machine_created_over_30_s_after_another_pools_outdated_machine_counts_as_a_replacement(
     age: int, expected: list[Replacement]
 ) -> None:
     assert inferred_in(make_poll(created("cp-1", age), CP_2, CP_3, OLD_2), CP_KEY) == expected

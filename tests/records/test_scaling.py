@@ -19,7 +19,7 @@ from tests.records.builders import W_2, W_3, make_poll
         ([deleting("w-1"), W_2, W_3, starting("w-4"), starting("w-5")], ["w-1", "w-4"], 1),
     ],
 )
-def test_machines_not_yet_created_during_a_scale_up_are_not_blamed_on_the_rollout(
+def test_machines_not_yet_created_during_a_scale_up_are_counted_as_scaling_and_not_as_rollout(
     machines: list[Machine], scaling: list[str], uncreated: int
 ) -> None:
     workers = pool(WORKERS, replicas=5)

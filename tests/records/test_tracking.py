@@ -52,7 +52,7 @@ def test_watch_mode_keeps_no_replacement_records() -> None:
     assert tracked(make_poll(W_2, W_3, records=[vacant()], enforce=False)) == Records()
 
 
-def test_poll_stores_the_machine_names_of_each_pool_and_drops_those_of_deleted_pools() -> None:
+def test_poll_stores_the_machine_names_of_existing_pools_only() -> None:
     poll = make_poll(pools=(WORKER_POOL, pool(WORKERS, name="idle", replicas=0)), roster={"workers/deleted": ""})
     roster = {key: frozenset(text.split()) for key, text in {**BEFORE, "workers/idle": ""}.items()}
     assert tracked(poll) == Records((), roster, "uid-homelab")
@@ -98,7 +98,7 @@ def test_removing_or_updating_a_machine_creates_a_replacement_record_or_updates_
     assert only(make_poll(*machines, roster=BEFORE, **stored)) == expected
 
 
-def test_machine_whose_in_place_update_status_disappears_is_tracked_as_an_ordinary_replacement() -> None:
+def test_machine_that_no_longer_shows_its_in_place_update_is_tracked_as_an_ordinary_replacement() -> None:
     record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
     assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
 
@@ -116,7 +116,7 @@ def test_machine_whose_in_place_update_status_disappears_is_tracked_as_an_ordina
     ],
     ids=["granted", "stored", "ended unused", "for a successor"],
 )
-def test_unused_permit_gets_one_replacement_record_which_is_dropped_if_the_permit_is_revoked(
+def test_replacement_record_of_an_unused_permit_exists_only_as_long_as_the_permit(
     stored: dict[str, Any], expected: list[Replacement]
 ) -> None:
     assert list(tracked(make_poll(**stored)).replacements) == expected
@@ -137,17 +137,13 @@ def test_scale_up_creates_no_replacement_record() -> None:
 
 
 @pytest.mark.parametrize(("stored", "name"), [([], "homelab-workers-replica-1"), ([vacant()], "w-0")])
-def test_missing_machine_gets_a_new_replacement_record_unless_it_already_has_one(
-    stored: list[Replacement], name: str
-) -> None:
+def test_missing_machine_is_tracked_by_exactly_one_replacement_record(stored: list[Replacement], name: str) -> None:
     record = only(make_poll(old("w-2"), old("w-3"), roster={WORKERS_KEY: None}, records=stored))
     assert (record.name, record.successor) == (name, "")
 
 
 @pytest.mark.parametrize(("uid", "was_ready"), [("uid-homelab", False), ("", False), ("before-the-restore", True)])
-def test_after_a_restore_from_backup_a_new_machine_is_assumed_to_have_been_ready_before(
-    uid: str, was_ready: bool
-) -> None:
+def test_after_a_restore_from_backup_even_a_starting_machine_is_assumed_to_hold_data(uid: str, was_ready: bool) -> None:
     poll = make_poll(starting("w-1"), W_2, W_3, records=[NEW], stored_uid=uid)
     assert only(poll) == replace(NEW, was_ready=was_ready)
 
@@ -188,7 +184,7 @@ def test_creation_time_and_host_assignment_decide_which_new_machine_replaces_a_r
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
-def test_new_machine_is_assumed_to_fill_a_missing_replica_rather_than_to_replace_a_deleting_machine(
+def test_new_machine_is_not_recorded_as_the_replacement_of_a_machine_that_is_still_being_deleted(
     leaving: list[Machine], successor: str
 ) -> None:
     poll = make_poll(*leaving, starting("w-4"), W_2, records=[DRAINING], roster={WORKERS_KEY: "w-0@departing w-2"})
@@ -198,7 +194,7 @@ def test_new_machine_is_assumed_to_fill_a_missing_replica_rather_than_to_replace
 @pytest.mark.parametrize(
     ("replicas", "scale_downs"), [(5, []), (4, ["w-9"]), (3, ["w-6", "w-9"]), (2, ["w-6", "w-7", "w-9"])]
 )
-def test_after_a_mid_rollout_scale_down_the_earliest_removed_machines_expect_no_replacement(
+def test_scale_down_during_a_rollout_cancels_the_oldest_replacements_that_have_no_new_machine_yet(
     replicas: int, scale_downs: list[str]
 ) -> None:
     stored = [vacant(name, departed_at=ago(at)) for name, at in {"w-6": 30, "w-7": 30, "w-8": 20, "w-9": 40}.items()]
@@ -272,7 +268,7 @@ JOINED = failed("w-1", 50, created_at=ago(200))
         (JOINED, ago(50), {"cluster": {"remote_connection_since": ago(199)}}, False),
     ],
 )
-def test_new_machine_is_assumed_to_have_been_ready_at_some_point_unless_its_status_proves_otherwise(
+def test_new_machine_counts_as_never_ready_only_if_its_status_proves_that(
     successor: Machine, changed_at: Any, facts: dict[str, Any], is_new: bool
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[replace(NEW, node_changed_at=changed_at)], **facts)
@@ -281,13 +277,13 @@ def test_new_machine_is_assumed_to_have_been_ready_at_some_point_unless_its_stat
     assert only(poll).node_changed_at == (successor.node_ready_since if is_new and successor.node else None)
 
 
-def test_run_no_longer_assumes_that_a_new_machine_was_never_ready_after_a_poll_has_failed() -> None:
+def test_run_assumes_that_a_new_machine_may_have_been_ready_during_a_failed_poll() -> None:
     poll = make_poll(JOINED, W_2, W_3, records=[NEW], **watched(5))
     assert never_ready(replace(poll, snapshot=replace(poll.snapshot, after_failure=True))) == set()
 
 
 @pytest.mark.parametrize("stored", [vacant(), succeeded("w-0", "w-1")], ids=["no successor", "has been Ready"])
-def test_starting_machine_is_not_tracked_as_never_ready_if_it_was_ready_before_or_is_not_a_replacement(
+def test_list_of_never_ready_replacement_machines_omits_other_starting_machines(
     stored: Replacement,
 ) -> None:
     assert never_ready(make_poll(starting("w-1"), W_2, records=[stored])) == set()
@@ -302,7 +298,7 @@ def test_tracked_state_of_a_replacement_does_not_change_while_the_new_node_is_un
     ("successor", "before", "seconds"),
     [(JOINED, "w-1", 0), (stale("w-1", node=""), "w-2", 0), (stale("w-1"), "w-2", None), (stale("w-1"), "w-1", 5)],
 )
-def test_run_does_not_record_a_new_machine_as_still_not_ready_while_its_node_status_is_unknown(
+def test_poll_with_an_unknown_node_status_is_no_proof_that_a_new_machine_was_never_ready(
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))

@@ -39,7 +39,7 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_broken_machine_may_skip_some_of_the_waits_that_delay_the_removal_of_a_healthy_one(
+def test_removing_a_broken_machine_needs_no_approval_unless_another_replacement_is_unfinished(
     loss: Loss, stored: list[object], rules: str
 ) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
@@ -56,7 +56,7 @@ def test_a_suspended_workflow_waits_for_argo_resume() -> None:
 
 
 @pytest.mark.parametrize(("key", "subject"), [(RECORD.pool, SUBJECT), ("workers/deleted", "workers/deleted")])
-def test_reasons_to_wait_are_ordered_as_soak_time_then_failing_checks_then_checks_not_yet_stable(
+def test_wait_reasons_list_the_soak_time_first_and_failing_checks_before_recently_passing_ones(
     key: str, subject: str
 ) -> None:
     poll = soaking(checks={check("slow"): passing(10), CEPH: FAILING})

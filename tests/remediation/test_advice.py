@@ -95,7 +95,7 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 
 
 @pytest.mark.parametrize(("minutes", "since"), [(5, -600), (5.1, 0)])
-def test_timer_for_an_unreachable_machine_restarts_after_a_gap_of_over_five_minutes_between_queries(
+def test_time_that_a_machine_has_been_unreachable_is_reset_if_it_was_not_queried_for_over_five_minutes(
     minutes: float, since: float
 ) -> None:
     before = memory(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
@@ -125,7 +125,7 @@ PROOFS = {
 
 
 @pytest.mark.parametrize("case", PROOFS)
-def test_machine_state_determines_whether_a_requested_reboot_or_delete_has_taken_effect(
+def test_requested_reboot_or_delete_is_marked_confirmed_pending_or_failed_by_the_machines_state(
     case: str,
 ) -> None:
     done, machines, silent, state = PROOFS[case]

@@ -87,9 +87,7 @@ def test_clock_jump_restarts_the_wait_before_a_stuck_machine_is_rebooted(jump: t
 
 @pytest.mark.parametrize("seconds", [9.9, 10, 10.1, 60])
 @pytest.mark.parametrize("older", ["look", "round"])
-def test_remediation_requires_poll_and_talos_responses_to_be_at_most_ten_seconds_old(
-    seconds: float, older: str
-) -> None:
+def test_remediation_is_blocked_if_its_evidence_is_more_than_ten_seconds_old(seconds: float, older: str) -> None:
     ages = (seconds, 1) if older == "look" else (1, seconds)
     poll, answers = snapshot(at=after(-ages[0])), Round(after(-ages[1]), {}, {})
     assert too_old(poll, answers, after(0), timedelta(0)) is (seconds > 10)

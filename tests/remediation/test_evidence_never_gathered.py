@@ -161,7 +161,7 @@ def test_time_without_a_talos_credential_does_not_count_toward_how_long_a_machin
     assert all(minute >= 27 for minute in minutes), bench.text
 
 
-def test_long_gap_without_a_step_pod_adds_at_most_five_minutes_to_the_time_a_machine_was_unreachable() -> None:
+def test_at_most_five_minutes_without_a_running_pod_count_toward_a_machines_unreachable_time() -> None:
     """Check that at most five minutes of a gap with no running pod (minute 20 to 60) count towards a machine's time
     unreachable.
     """

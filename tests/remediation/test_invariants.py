@@ -97,7 +97,7 @@ def test_error_for_a_violated_safety_invariant_names_the_remediation_action_and_
     assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate S-6")
 
 
-def test_remediation_violates_a_safety_invariant_if_the_cluster_was_recreated_under_the_same_name() -> None:
+def test_final_safety_check_forbids_a_reboot_if_the_cluster_was_recreated_under_the_same_name() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
@@ -119,7 +119,7 @@ def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_m
 # remediation records
 
 
-def test_final_safety_check_requires_the_reboot_to_be_the_only_action_recorded_as_intended_in_the_lease() -> None:
+def test_safety_check_before_a_reboot_fails_unless_the_lease_lists_it_as_the_only_planned_action() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
     assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}
@@ -139,7 +139,9 @@ def test_same_action_is_never_repeated_on_a_machine() -> None:
 
 
 @pytest.mark.parametrize(("hours", "allowed"), [(23.9, False), (24, True), (30, True)])
-def test_remediation_budget_counts_last_24_hours_and_current_action(hours: float, allowed: bool) -> None:
+def test_remediation_limit_counts_the_planned_action_and_all_actions_of_the_last_24_hours(
+    hours: float, allowed: bool
+) -> None:
     facts = stuck(WORKERS, Action.REBOOT, maxRemediations="3")
     before = [act(facts, Action.REBOOT, uid=f"uid-{n}", at=NOON, state=State.PROVEN) for n in range(2)]
     old = act(facts, Action.DELETE, uid="uid-old", at=NOON - timedelta(hours=hours), state=State.PROVEN)
@@ -167,7 +169,7 @@ def seen(*listed: int, learner: int = 0, own: tuple[int, int] = (101, 102)) -> S
     ],
     ids=["the target votes", "the target has left"],
 )
-def test_quorum_check_passes_with_two_healthy_voters_whether_or_not_the_stuck_machine_is_still_a_member(
+def test_etcd_quorum_check_allows_remediating_a_machine_if_the_other_two_are_healthy_voters(
     facts: Stuck,
 ) -> None:
     assert broken(facts) == set()

@@ -107,7 +107,7 @@ def test_machine_is_deleted_only_after_being_unreachable_for_the_whole_stuck_aft
         (RebootFault.REFUSED, 0, 0, "Talos has refused 3 reboots"),
     ],
 )
-def test_reboot_is_not_repeated_unless_talos_refused_it(
+def test_reboot_request_is_repeated_only_if_talos_refused_it(
     fault: RebootFault, reboots: int, deletes: int, sentence: str
 ) -> None:
     bench = Bench().roll()

@@ -294,7 +294,7 @@ SILENT = "it did not say how it ended"
     ],
     ids=["last step", "first of two", "there are no workers", "refused at once", "timed out"],
 )
-def test_run_result_is_written_to_the_lease_by_the_last_step_or_by_the_first_step_that_fails(
+def test_step_that_ends_the_run_writes_the_runs_result_to_the_lease(
     step: Scope, exit: Exit, pools: tuple[Any, ...], stored: tuple[int | None, str]
 ) -> None:
     assert finished(Pod(step=step), exit, *pools) == ("", *stored)
@@ -328,7 +328,7 @@ def test_step_that_lost_the_lease_finishes_without_writing_its_result() -> None:
     assert pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"] == OTHER
 
 
-def test_finish_keeps_remediation_records_written_by_another_process() -> None:
+def test_storing_a_steps_result_keeps_remediation_records_written_by_another_process() -> None:
     pod, memory = first_pod()
     other = Pod(pod.bench)
     other.begin()
@@ -376,9 +376,7 @@ def test_report_step_silently_ignores_a_missing_permission_to_release_the_lease(
 
 
 @pytest.mark.parametrize(("exit", "kept"), [(Exit.TIMED_OUT, 4), (Exit.BUG, None)])
-def test_report_step_stores_the_runs_exit_code_in_the_lease_except_after_an_internal_error(
-    exit: Exit, kept: int | None
-) -> None:
+def test_report_step_stores_the_runs_outcome_in_the_lease(exit: Exit, kept: int | None) -> None:
     pod, _ = first_pod()
     assert ended(pod, exit, "x" * 5_000) == ""
     found = Pod(pod.bench).session.fence.peek()[0].outcome
@@ -389,7 +387,7 @@ def test_report_step_stores_the_runs_exit_code_in_the_lease_except_after_an_inte
 
 
 @pytest.mark.parametrize(("ill", "followed"), [((), {}), (("w-1", "w-2"), {"uid-control-plane": 1, "uid-workers": 2})])
-def test_failure_due_to_a_replica_change_blocks_the_next_run_only_if_too_many_machines_were_down(
+def test_run_that_failed_only_because_replicas_changed_does_not_block_the_next_run(
     ill: tuple[str, ...], followed: dict[str, int]
 ) -> None:
     """Check that a run that failed because `replicas` changed records no pool generations, so the next run needs no

@@ -213,7 +213,7 @@ def is_required(name: str, scope: Scope, action: Action) -> bool:
 
 @pytest.mark.parametrize("name", LESS)
 @pytest.mark.parametrize("kind", WELL, ids=str)
-def test_missing_health_data_blocks_only_the_reboots_and_deletes_that_need_that_data(
+def test_reboot_or_delete_is_blocked_by_missing_health_data_only_if_its_safety_depends_on_that_data(
     kind: tuple[Scope, Action], name: str
 ) -> None:
     order = LESS[name](WELL[kind]).order()

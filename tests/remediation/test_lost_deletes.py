@@ -38,7 +38,7 @@ def run(bench: Bench, door: Lossy) -> Result:
 
 
 @pytest.mark.thorough
-def test_delete_whose_response_is_lost_is_not_repeated_and_is_confirmed_by_the_machines_absence() -> None:
+def test_machine_delete_is_not_sent_again_if_it_succeeded_but_its_response_was_lost() -> None:
     """Check that a delete whose connection is reset after it was applied is confirmed by the
     Machine's absence (F-A3).
     """

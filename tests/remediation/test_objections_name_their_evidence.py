@@ -130,7 +130,7 @@ def test_message_that_forbids_remediation_names_the_rule_the_object_and_what_was
 
 
 @pytest.mark.parametrize("count", [2, 4])
-def test_message_names_both_counts_if_remediation_is_blocked_because_machines_and_replicas_differ(count: int) -> None:
+def test_message_for_blocked_remediation_gives_the_actual_and_desired_number_of_machines(count: int) -> None:
     """Check that the reason for withholding remediation gives the machine count when there is one machine too few or
     too many.
     """
@@ -140,7 +140,7 @@ def test_message_names_both_counts_if_remediation_is_blocked_because_machines_an
     assert [(each.rule, each.text) for each in found] == [("R-others", f"there are 3 machines for {count} replicas")]
 
 
-def test_remediation_blocked_by_unreliable_data_reports_the_rule_that_blocked_it() -> None:
+def test_message_names_the_rule_when_remediation_is_refused_because_of_unreliable_data() -> None:
     facts = worker()
     memory, first = facts.memory, rung(Action.REBOOT)
     assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
@@ -182,13 +182,13 @@ def test_ready_peer_in_talos_booting_stage_does_not_block_remediation() -> None:
     assert (facts.against(rung(Action.REBOOT)), facts.violated(rung(Action.REBOOT))) == (set(), "")
 
 
-def test_available_condition_of_other_machines_matters_only_when_remediating_a_worker() -> None:
+def test_another_machine_with_available_false_blocks_rebooting_a_worker_but_not_a_control_plane_machine() -> None:
     assert "S-1 " in worker().with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT))
     assert stuck(CP, Action.REBOOT).with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT)) == ""
 
 
 @pytest.mark.parametrize("budget", ["scope", "cluster"])
-def test_safety_invariants_consider_workers_before_a_control_plane_reboot_only_if_budget_is_cluster_wide(
+def test_unavailable_workers_forbid_a_control_plane_reboot_only_under_a_cluster_wide_budget(
     budget: str,
 ) -> None:
     asked = parameters(maxRemediations="3", nodeName="management-1", budgetScope=budget)
@@ -200,7 +200,7 @@ def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_re
     assert "S-10" in told(worker(), 0, ready=True).violated(rung(Action.REBOOT))
 
 
-def test_long_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
+def test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
     facts = worker().with_answer(0, Unanswered(NoAnswer.DENIED, "10.0.1.1: denied"))
     memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
     assert facts.against(rung(Action.DELETE), memory) == {"R-silence"}

@@ -64,7 +64,7 @@ def test_no_rule_forbids_remediating_a_stuck_worker_in_an_otherwise_healthy_clus
     ],
     ids=["another-down", "another-deleting", "one-missing", "one-too-many"],
 )
-def test_remediation_is_blocked_if_another_machine_is_down_or_deleting_or_the_machine_count_is_wrong(
+def test_remediation_is_blocked_unless_the_rest_of_the_pool_is_healthy_and_of_the_desired_size(
     machines: tuple[Machine, ...], rule: str
 ) -> None:
     assert rules(snapshot(*machines)) == {rule}
@@ -98,7 +98,9 @@ def test_stuck_machine_may_not_be_deleted_while_its_infrastructure_is_not_ready(
 
 @pytest.mark.parametrize("why", sorted(set(NoAnswer) - {NoAnswer.UNREACHABLE}))
 @pytest.mark.parametrize("action", Action)
-def test_talos_error_other_than_unreachable_blocks_remediation(why: NoAnswer, action: Action) -> None:
+def test_machine_is_not_remediated_if_its_talos_query_fails_for_a_reason_other_than_being_unreachable(
+    why: NoAnswer, action: Action
+) -> None:
     """Check that a Talos error response blocks remediation, because only a machine that gives no response at all counts
     as unreachable.
     """

@@ -130,7 +130,7 @@ def test_machine_that_ignored_the_reboot_is_not_deleted_even_if_its_reported_boo
     assert (bench.reboots, bench.deletes) == (0, 0), bench.text
 
 
-def test_clock_jump_between_two_pods_of_a_run_is_not_mistaken_for_proof_that_a_machine_rebooted() -> None:
+def test_clock_jump_during_a_pod_restart_is_not_mistaken_for_a_machine_reboot() -> None:
     """Check that a reboot is not confirmed when the machine's boot time and the API server's clock, from which the next
     pod takes its time, both jump four hours.
     """

@@ -91,7 +91,7 @@ def test_retry_limit_and_delay_for_reboots_that_talos_refused_survive_pod_restar
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fault", [RebootFault.LOST_BEFORE, RebootFault.IGNORED])
-def test_reboot_request_that_is_lost_or_ignored_still_counts_toward_the_remediation_limit(
+def test_lost_or_ignored_reboot_request_still_counts_towards_max_remediations(
     fault: RebootFault,
 ) -> None:
     bench, requests = refusing(maxRemediations="1")
@@ -119,7 +119,7 @@ LOOK = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
 
 
 @pytest.mark.parametrize("state", State)
-def test_every_action_counts_against_the_remediation_budget_unless_it_was_refused(state: State) -> None:
+def test_reboot_attempt_counts_against_the_remediation_budget_unless_talos_refused_it(state: State) -> None:
     assert bool(spent(LeaseState(acts=(act(state),)), LOOK)) is (state is not State.REFUSED)
 
 

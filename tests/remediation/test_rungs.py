@@ -132,7 +132,7 @@ def test_etcd_member_is_matched_by_its_talos_host_name_if_the_node_name_differs(
         assert isinstance(found, expected)
 
 
-def test_talos_response_is_trusted_for_a_machine_without_a_node_unless_its_hostname_is_another_machines() -> None:
+def test_machine_without_a_node_may_report_any_hostname_except_that_of_another_machine() -> None:
     new, others = machine("w-1", node=""), (machine("w-2"), machine("w-3"))
     for hostname, itself in (("talos-abc", True), ("node-w-2", False), ("node-w-3.lan", False)):
         said = Answer("10.0.0.1", hostname, "v1.12.4", 42, timedelta(days=1), "running")
@@ -154,7 +154,7 @@ def test_reboot_is_chosen_for_a_stuck_machine_that_answers_over_the_talos_api() 
     assert found == Rung(Action.REBOOT, "", 42)
 
 
-def test_machine_counts_as_stuck_since_it_last_made_progress_went_down_or_was_remediated() -> None:
+def test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation() -> None:
     target = down("w-1")
     memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
@@ -186,7 +186,7 @@ def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -
 
 
 @pytest.mark.parametrize(("budget", "rule"), [("9", "R-ladder"), ("1", "R-budget")])
-def test_run_tolerates_an_unrepairable_machine_that_was_down_at_its_start_until_the_rollout_stalls(
+def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_if_the_rollout_stalls(
     budget: str, rule: str
 ) -> None:
     target = down("w-1")

@@ -72,7 +72,7 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 
 
 @pytest.mark.parametrize("between", [*SPANS.values(), None], ids=[*SPANS, "no-row-in-between"])
-def test_timer_for_an_unreachable_machine_restarts_unless_it_is_found_unreachable_at_every_poll(
+def test_machines_unreachable_timer_restarts_after_a_poll_that_does_not_find_it_unreachable(
     between: Answer | Unanswered | None,
 ) -> None:
     memory = RunState(started_at=after(-7200))

@@ -66,11 +66,11 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     return found
 
 
-def test_restarted_pod_counts_a_previously_ready_machine_with_stale_status_as_ready_for_one_minute() -> None:
+def test_restarted_pod_trusts_a_machines_last_known_ready_status_for_one_minute() -> None:
     assert exits(machine("w-1"), stale("w-1"), 400, 460, 461) == [None, None, Exit.REFUSED]
 
 
-def test_after_a_pod_restart_a_machine_with_stale_status_counts_as_down_if_not_remembered_as_ready() -> None:
+def test_restarted_pod_counts_a_machine_with_stale_status_as_down_unless_it_was_last_seen_ready() -> None:
     assert exits(down("w-1"), stale("w-1"), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-4", created_at=after(1)), 400) == [Exit.REFUSED]
     assert exits(machine("w-1"), stale("w-1"), 400, forgetful=True) == [Exit.REFUSED]

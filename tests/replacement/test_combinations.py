@@ -48,7 +48,7 @@ def test_deletion_of_a_worker_that_was_added_between_two_runs_is_tracked_as_a_re
     assert (lab.permitted, lab.only_record["departed"]) == (["w-1"], "w-3")
 
 
-def test_worker_added_between_runs_is_not_mistaken_for_a_replacement_when_the_pool_is_scaled_down():
+def test_run_waits_for_health_checks_after_a_scale_down_removes_a_worker_added_between_runs():
     lab, gone = Lab("w", workers={"w": 1}), []
     lab.check(stable_seconds=200)
     lab.run().succeeded()
@@ -71,7 +71,7 @@ def test_machine_added_by_a_scale_up_is_not_mistaken_for_the_replacement_even_if
     assert lab.granted_at("w-2") >= lab.available_at("w-4") + SOAK - 1
 
 
-def test_failing_check_blocks_removing_a_worker_whose_node_ref_was_lost_in_a_restore_from_backup():
+def test_failing_health_check_still_protects_a_worker_that_lost_its_node_ref_in_a_backup_restore():
     lab = Lab("w", workers={"w": 2})
     lab.run().succeeded()
     lab.advance(HOUR)

@@ -57,7 +57,7 @@ def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_on
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
-def test_failing_check_blocks_removing_a_new_machine_if_an_api_outage_hid_whether_it_became_ready(pool, seconds):
+def test_failing_health_check_protects_a_new_machine_that_may_have_become_ready_during_an_api_outage(pool, seconds):
     lab, new = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
     lab.plan(new, boot=60, ready=15)
@@ -72,7 +72,7 @@ def test_failing_check_blocks_removing_a_new_machine_if_an_api_outage_hid_whethe
     assert new not in lab.permitted
 
 
-def test_reboot_of_a_new_machine_in_one_pool_delays_the_next_pools_removal_until_checks_are_stable():
+def test_next_pool_waits_for_stable_health_checks_if_a_new_machine_in_the_previous_pool_reboots():
     lab, failed = Lab("a", "b", workers={"a": 1, "b": 1}), []
     lab.check(lambda: not failed or lab.seconds < failed[0] + 60, stable_seconds=120)  # the source lags by 60 s
     nudge = lab.nudge
@@ -158,7 +158,7 @@ def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
 
 
 @pytest.mark.thorough
-def test_run_reports_a_deadlock_if_a_down_worker_uses_the_budget_that_the_control_plane_needs():
+def test_run_reports_a_deadlock_if_an_unavailable_worker_and_a_control_plane_upgrade_block_each_other():
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -197,7 +197,7 @@ def test_surplus_machine_in_a_pool_with_the_on_delete_strategy_does_not_block_ot
     assert lab.removed == ["a-1", "a-2"], run.sentence
 
 
-def test_skip_for_repair_option_also_works_for_workers_whose_control_plane_kind_is_unsupported():
+def test_skip_for_repair_lets_a_broken_worker_be_replaced_even_with_an_unsupported_control_plane():
     lab = OtherControlPlane("w")
     lab.check(lambda: lab.seconds < 110, skip_for_repair=True, stable_seconds=150)
     lab.at(100, lambda: faults.not_ready(lab, "w-2"))

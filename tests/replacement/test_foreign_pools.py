@@ -43,7 +43,7 @@ def test_replacement_in_an_exempt_pool_does_not_delay_permits_for_other_pools():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("trouble", ["two deletions", "two NotReady", "paused", "stuck rollout"])
-def test_trouble_in_an_exempt_pool_does_not_end_the_run(trouble):
+def test_run_succeeds_although_an_exempt_pool_is_unhealthy_paused_or_stuck(trouble):
     lab = with_cloud_pool("metal")
     lab.judge_ignores("cloud")
     if trouble == "paused":

@@ -62,14 +62,14 @@ def test_no_permit_is_granted_for_a_hostless_worker_if_cluster_api_would_delete_
 
 
 @each_hold
-def test_worker_with_a_host_but_no_node_gets_no_permit_while_a_check_window_or_approval_is_pending(hold):
+def test_removing_a_worker_with_a_host_but_no_node_still_waits_for_checks_windows_and_approval(hold):
     lab = with_unregistered_worker()
     lab.advance(2 * REPAIR)
     lab.run(100, **held(lab, hold))
     assert lab.grants == []
 
 
-def test_worker_whose_host_never_got_a_node_is_replaced_first_once_the_repair_timeout_has_passed():
+def test_worker_that_never_registered_a_node_is_replaced_first_once_it_counts_as_broken():
     lab = with_unregistered_worker()
     lab.check()
     lab.run(280, until=lambda: lab.grants)
@@ -103,7 +103,7 @@ def test_failing_health_check_blocks_removing_a_worker_whose_status_was_lost_in_
 
 
 @pytest.mark.parametrize("hold", ["check", "window"])
-def test_removing_a_control_plane_machine_without_a_node_still_waits_for_health_checks_and_window(hold):
+def test_removing_a_control_plane_machine_without_a_node_waits_for_checks_and_a_maintenance_window(hold):
     """Check that a control-plane machine without a Node waits for the health check and window.
 
     The community Talos provider would delete it, although it is a voting etcd member.

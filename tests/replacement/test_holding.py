@@ -33,7 +33,7 @@ def test_control_plane_change_waits_until_a_draining_workers_replacement_has_fin
 
 
 @both_waits
-def test_soak_or_check_configured_only_for_workers_also_delays_the_control_plane_permit(wait):
+def test_soak_time_or_health_check_of_a_replaced_worker_also_delays_the_next_control_plane_permit(wait):
     lab = Lab("w")
     lab.on_removal("w-1", lab.commit, "cp")
     lab.run(900, until=lambda: len(lab.grants) > 1, **waiting(lab, wait, "workers/w"))
@@ -103,7 +103,7 @@ def test_failing_check_blocks_the_second_permit_even_if_two_machines_may_be_down
     assert lab.permitted == ["w-1"]
 
 
-def test_control_plane_permit_is_granted_no_sooner_than_39_seconds_after_a_worker_permit_is_revoked():
+def test_control_plane_gets_no_permit_until_a_revoked_worker_permit_can_no_longer_be_used():
     lab = Lab("w")
     lab.stall("w")
     lab.on_grant(lab.commit, "cp", delay=10)
@@ -180,7 +180,7 @@ def test_run_fails_if_a_scale_down_would_remove_more_machines_than_the_budget_al
 
 
 @pytest.mark.parametrize("parameters", [{}, {"maxConcurrentUnavailable": "2"} | SOAKING], ids=["no wait", "budget 2"])
-def test_scale_down_may_remove_two_machines_at_once_without_a_soak_time_or_with_a_budget_of_two(parameters):
+def test_scale_down_during_a_rollout_may_remove_two_machines_at_once_if_soak_and_budget_allow_it(parameters):
     lab = Lab("w", workers={"w": 5})
     lab.scale("w", 4)
     lab.run(100, until=lambda: lab.removed, **parameters)

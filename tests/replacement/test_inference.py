@@ -126,7 +126,7 @@ def test_machines_that_get_new_uids_in_a_backup_restore_are_not_mistaken_for_rem
 
 @both_pools
 @pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
-def test_machine_removed_between_runs_is_detected_and_its_replacement_soaks(pool, departure):
+def test_run_waits_for_the_soak_time_of_a_machine_that_was_replaced_while_no_run_was_active(pool, departure):
     lab, seen = Lab(pool), []
     idle_run(lab)
     departure(lab, f"{pool}-1")
@@ -137,7 +137,7 @@ def test_machine_removed_between_runs_is_detected_and_its_replacement_soaks(pool
     assert 0 <= lab.grants[0].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-def test_control_plane_permit_waits_for_the_soak_of_a_worker_that_was_replaced_between_two_runs():
+def test_worker_replaced_between_two_runs_must_soak_before_the_control_plane_gets_a_permit():
     lab = Lab("cp")
     idle_run(lab)
     faults.delete(lab, "w-2")
@@ -146,7 +146,7 @@ def test_control_plane_permit_waits_for_the_soak_of_a_worker_that_was_replaced_b
     assert 0 <= lab.grants[0].at - lab.available_at("w-4") - SOAK < 10
 
 
-def test_one_stable_period_of_the_health_checks_covers_all_machines_that_were_replaced_between_runs():
+def test_run_waits_for_stable_health_checks_only_once_for_all_machines_replaced_between_runs():
     lab, seen = Lab("cp"), []
     idle_run(lab)
     for name in ("w-1", "w-2", "w-3"):

@@ -95,7 +95,7 @@ def test_rollout_finishes_even_if_listing_machines_fails_just_after_a_permit_is_
 @pytest.mark.parametrize(
     ("step", "workflow", "left"), [("workers", "run-1", 0), ("workers", "run-2", 1), ("preflight", "run-1", 1)]
 )
-def test_sigterm_revokes_only_the_permits_that_the_steps_own_run_granted(step, workflow, left, monkeypatch):
+def test_step_that_gets_sigterm_revokes_its_own_permits_but_not_those_of_another_run(step, workflow, left, monkeypatch):
     lab = Disrupted("w")
     lab.stall("w")
     run = lab.run(until=lambda: lab.grants)
@@ -171,7 +171,7 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])
-def test_briefly_stale_machine_status_does_not_shorten_the_wait_for_a_health_check_after_a_hook(pool):
+def test_run_still_waits_for_a_health_check_after_a_hook_if_a_machines_status_is_briefly_stale(pool):
     """The hook starts a rebuild, which the check notices after 50 s, within its `stableFor`."""
     lab = Hooked(pool, hooks={"": {AFTER: ["purge"]}})
     lab.latency, lab.seconds_of[AFTER] = 2, 100

@@ -103,7 +103,7 @@ def test_permit_left_by_a_lost_pod_cannot_be_used_to_roll_out_a_newer_commit(com
     assert lab.removed == []
 
 
-def test_revoked_permit_removes_no_machine_for_a_newer_commit_even_if_the_admission_cache_lags():
+def test_newer_commit_cannot_use_a_revoked_permit_even_if_the_admission_cache_is_stale():
     lab = approved_worker_rollout()
     lab.on_grant(setattr, lab.admission, "lag", 20, delay=25)
     lab.on_grant(lab.commit, "w", delay=30)
@@ -112,7 +112,7 @@ def test_revoked_permit_removes_no_machine_for_a_newer_commit_even_if_the_admiss
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_rollout_permit_names_the_current_machine_set_of_only_those_pools_that_have_a_permit():
+def test_rollout_permit_lists_a_pools_current_machine_set_only_if_that_pool_has_a_permit():
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")
@@ -120,7 +120,7 @@ def test_rollout_permit_names_the_current_machine_set_of_only_those_pools_that_h
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
-def test_new_commit_can_create_its_machine_set_once_the_pools_earlier_permit_is_used_or_revoked(ending):
+def test_gate_allows_a_new_machine_set_again_once_the_pools_permit_is_used_or_revoked(ending):
     lab = Lab("w")
     if ending != "spent":
         lab.stall("w")
@@ -136,7 +136,7 @@ def test_new_commit_can_create_its_machine_set_once_the_pools_earlier_permit_is_
 
 
 @pytest.mark.parametrize("timeout", ["60m", "5m"])
-def test_commit_that_arrives_while_a_permit_is_unused_ends_the_run_and_the_next_run_rolls_it_out(timeout):
+def test_new_commit_needs_a_new_run_if_it_arrives_while_a_permit_is_unused(timeout):
     lab = racing("w", workers={"w": 1})
     lab.stall("w")
     lab.on_grant(lab.commit, "w", delay=20)

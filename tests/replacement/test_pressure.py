@@ -60,7 +60,7 @@ def test_unavailable_machine_with_a_ready_node_is_not_replaced_outside_the_maint
 
 
 @both_pools
-def test_unavailable_machine_whose_node_is_ready_is_replaced_although_the_budget_is_used_up(pool, degrade):
+def test_degraded_machine_is_replaced_even_though_it_already_uses_up_the_unavailability_budget(pool, degrade):
     lab = Lab(pool)
     lab.check()
     degrade(lab, f"{pool}-3")

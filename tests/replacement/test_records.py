@@ -156,7 +156,7 @@ def test_deleting_the_record_of_an_unfinished_replacement_by_hand_skips_the_rest
 
 
 @pytest.mark.parametrize("obstacle", ["failing check", "unavailable successor"])
-def test_next_permit_still_waits_for_checks_and_budget_after_a_replacement_record_is_deleted(obstacle):
+def test_deleting_a_replacement_record_does_not_bypass_the_health_checks_or_the_budget(obstacle):
     lab = Lab("w")
     if obstacle == "failing check":
         lab.check_fails_after_a_removal()
@@ -192,7 +192,7 @@ def test_machine_removed_by_a_scale_down_is_followed_by_health_checks_but_no_soa
     assert 200 + STABLE <= lab.grants[1].at < 260
 
 
-def test_control_plane_scale_down_waits_after_each_removal_until_the_health_check_has_passed_long_enough():
+def test_control_plane_scale_down_waits_for_a_stable_health_check_after_each_removal():
     lab = Lab(control_planes=5)
     lab.check(stable_seconds=60)
     lab.scale("cp", 3)
@@ -202,7 +202,7 @@ def test_control_plane_scale_down_waits_after_each_removal_until_the_health_chec
     assert lab.records == []
 
 
-def test_worker_scale_down_delays_a_control_plane_permit_until_the_health_checks_are_stable_again():
+def test_health_checks_must_be_stable_again_after_a_worker_scale_down_before_the_next_permit():
     lab = Lab("cp")
     lab.check(stable_seconds=100)
     lab.at(80, lambda: lab.scale("w", 2))

@@ -58,14 +58,14 @@ def test_failing_health_check_stops_remediation_from_deleting_a_new_machine_that
     assert lab.urgent
 
 
-def test_remediation_deletes_a_new_machine_that_broke_after_becoming_ready_if_health_checks_pass():
+def test_remediation_may_delete_a_broken_new_machine_that_was_once_ready_if_health_checks_pass():
     lab = served_then_failed()
     lab.check()
     assert deleted(lab, **LONG_SOAK) == ["w-4"]
 
 
 @pytest.mark.parametrize("passes", [True, False])
-def test_remediation_deletes_a_stuck_scale_up_machine_only_while_the_health_checks_pass(passes):
+def test_remediation_deletes_a_machine_that_hangs_after_a_scale_up_only_if_health_checks_pass(passes):
     lab = Lab(remediator=True)
     lab.check(lambda: passes)
     hang_at_birth(lab, "w-4", heals=False)

@@ -44,7 +44,7 @@ def test_machine_that_recovers_before_the_repair_timeout_is_not_replaced_ahead_o
 
 
 @pytest.mark.parametrize("earlier", ["outage", "pressure"])
-def test_earlier_problem_does_not_make_a_machine_count_as_broken_as_soon_as_it_becomes_not_ready(earlier):
+def test_newly_not_ready_machine_does_not_count_as_broken_even_if_it_had_an_earlier_problem(earlier):
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
@@ -117,7 +117,7 @@ def test_broken_worker_is_replaced_before_a_pool_that_is_earlier_in_the_order():
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL)],
     ids=["cp-window", "w-window", "w-approval"],
 )
-def test_only_a_broken_machine_is_replaced_without_waiting_for_a_window_or_an_approval(pool, hold):
+def test_broken_machine_skips_the_maintenance_window_and_approval_but_healthy_machines_wait(pool, hold):
     lab = Lab(pool)
     lab.break_node(f"{pool}-1")
     run = lab.run(300, **hold)
@@ -144,7 +144,7 @@ def test_broken_machine_is_not_removed_until_the_last_new_machine_has_finished_i
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_must_wait_for_the_window_or_approval_if_another_replacement_is_unfinished(hold):
+def test_broken_machine_cannot_skip_the_window_or_approval_while_another_replacement_is_unfinished(hold):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()

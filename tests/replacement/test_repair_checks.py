@@ -59,7 +59,7 @@ def test_machine_that_lost_power_gets_a_permit_despite_a_failing_check_that_sets
     assert lab.permitted == ["w-1"]
 
 
-def test_broken_machine_is_not_replaced_if_a_health_check_began_to_fail_just_before_it_broke():
+def test_health_check_that_failed_before_a_machine_broke_blocks_replacing_that_machine():
     """Check that a health check that failed two polls before the machine broke is not skipped for that machine."""
     assert_held_and_paged(failing_machine("w", check_fails_at=FAILURE - 25), "w-1", pollInterval="10s")
 
@@ -79,7 +79,7 @@ def test_broken_machine_is_not_replaced_if_a_health_check_has_been_failing_since
 
 
 @both_pools
-def test_failing_health_check_blocks_replacing_a_broken_machine_if_the_check_has_never_passed(pool):
+def test_broken_machine_cannot_skip_a_health_check_that_has_never_passed(pool):
     lab = Lab(pool)
     lab.check(lambda: False, skip_for_repair=True)
     lab.break_node(f"{pool}-1")
@@ -100,9 +100,7 @@ def test_health_check_that_began_failing_long_before_a_machine_broke_blocks_repl
 
 
 @pytest.mark.parametrize(("pool", "other", "budget"), [("cp", "w-2", "1"), ("w", "cp-2", "1"), ("w", "x-1", "2")])
-def test_broken_machine_is_not_replaced_during_a_failing_check_if_another_machine_is_also_unavailable(
-    pool, other, budget
-):
+def test_broken_machine_may_not_skip_a_failing_health_check_if_another_machine_is_unavailable(pool, other, budget):
     lab = failing_machine(pool)
     lab.at(FAILURE + 60, lambda: faults.pressure(lab, other))
     lab.run(FAILURE + REPAIR + 70, maxConcurrentUnavailable=budget)
@@ -134,7 +132,7 @@ def test_broken_machine_gets_permit_once_the_check_passes(pool):
     assert lab.grants[0].at >= passes_from + STABLE
 
 
-def test_check_that_fails_after_a_worker_replacement_blocks_replacing_a_broken_control_plane_machine():
+def test_health_check_that_was_already_failing_blocks_replacing_a_broken_control_plane_machine():
     lab = Lab("w")
     lab.check_fails_after_a_removal(skip_for_repair=True)
     lab.on_ready("w-4", lab.commit, "cp", delay=40)

@@ -135,7 +135,7 @@ def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_the_machi
     assert lab.permitted == [f"{pool}-1"]
 
 
-def test_failing_check_blocks_removing_a_new_machine_that_was_briefly_ready_during_a_workload_api_outage():
+def test_failing_health_check_protects_a_new_machine_that_was_ready_only_during_a_workload_api_outage():
     """Check that a replacement that was Ready only during a workload API outage waits for the failing check.
 
     Cluster API keeps the last Node conditions for five minutes, so they show no transition.
@@ -167,7 +167,7 @@ def test_failing_health_check_blocks_removing_a_new_machine_whose_node_has_been_
 
 
 @both_pools
-def test_failing_health_check_blocks_removing_a_stuck_new_machine_if_its_history_was_lost(pool):
+def test_failing_health_check_blocks_removing_a_stuck_new_machine_if_no_record_shows_it_was_never_ready(pool):
     lab = stuck(pool)
     lab.drop_status()
     revert_and_run(lab, pool)

@@ -40,7 +40,7 @@ def test_run_waiting_for_approval_survives_a_node_being_briefly_not_ready(name):
 
 
 @pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
-def test_brief_worker_outage_delays_the_control_plane_permit_only_if_both_share_one_budget(budget_scope):
+def test_brief_worker_outage_delays_a_control_plane_permit_only_if_the_budget_is_cluster_wide(budget_scope):
     lab = Lab("cp")
     recovered = blip(lab, 2 * HOUR - 5, "w-2")
     lab.run(3 * HOUR, until=lambda: lab.grants, windows="mon 02:00 6h", budgetScope=budget_scope)
@@ -81,7 +81,7 @@ def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_
     assert lab.judge.peak == 1
 
 
-def test_leftover_surge_machine_counts_as_the_replacement_if_it_takes_over_the_freed_host():
+def test_leftover_surge_machine_counts_as_the_replacement_if_it_gets_the_removed_machines_host():
     lab = Lab(workers={"w": 2})
     corrected_strategy(lab)
     lab.run(250, **LONG_SOAK)

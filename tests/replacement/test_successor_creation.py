@@ -59,7 +59,7 @@ def test_new_worker_that_was_never_ready_is_not_removed_if_no_worker_could_be_cr
 
 
 @pytest.mark.thorough
-def test_in_a_kubernetes_upgrade_a_broken_worker_is_replaced_right_after_the_control_plane():
+def test_kubernetes_upgrade_replaces_the_control_plane_then_a_broken_worker_then_a_healthy_worker():
     lab = Lab(workers={"w": 2})
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
@@ -120,7 +120,7 @@ def test_control_plane_upgrade_does_not_wait_for_a_worker_that_can_only_be_creat
     assert (lab.removed, lab.urgent) == (["w-1", "cp-1", "cp-2", "cp-3", "w-2"], [])
 
 
-def test_control_plane_upgrade_keeps_its_soak_time_even_while_a_missing_worker_waits_for_that_upgrade():
+def test_missing_worker_does_not_shorten_the_soak_time_of_a_control_plane_upgrade():
     lab = waiting_slot()
     lab.run(250, **LONG_SOAK)
     assert lab.permitted == ["w-1", "cp-1"]

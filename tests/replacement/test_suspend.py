@@ -41,7 +41,7 @@ def test_permit_is_not_granted_if_the_workflow_is_suspended_just_before_it_is_du
 
 
 @pytest.mark.parametrize("removal", ["repair", "free"])
-def test_suspend_withholds_permits_for_broken_and_surplus_machines(removal):
+def test_suspended_workflow_grants_no_permit_even_for_a_broken_or_surplus_machine(removal):
     lab = Lab()
     if removal == "repair":
         lab.break_node("w-3")

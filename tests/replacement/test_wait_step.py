@@ -137,7 +137,7 @@ def test_waiting_run_asks_for_approval_again_after_a_new_commit_changes_the_cont
 
 
 @pytest.mark.parametrize(("pool", "wait"), [("cp", WINDOW), ("w", WINDOW), ("w", APPROVAL)])
-def test_waiting_run_fails_and_asks_for_a_new_run_if_a_commit_changes_the_workers(pool, wait):
+def test_commit_that_changes_the_workers_fails_a_run_that_is_waiting_for_a_window_or_approval(pool, wait):
     lab = Watched(pool)
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**wait)
@@ -162,7 +162,7 @@ def test_run_succeeds_with_nothing_to_roll_out_if_the_commit_is_reverted_while_i
     assert (ends(run), run.report.exit, run.report.decision) == ([Decision.ROLL], 0, Decision.CONVERGED)
 
 
-def test_report_shows_the_finished_control_plane_rollout_even_if_the_worker_change_is_then_reverted():
+def test_run_reports_its_control_plane_rollout_as_a_success_if_the_pending_worker_change_is_reverted():
     lab = Watched("cp", "w")
     lab.at(900, lambda: lab.revert("w"))
     report = lab.run(**APPROVAL).report
@@ -222,7 +222,7 @@ def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_u
     assert sum(each.event == "held" for each in lab.messages) == 1
 
 
-def test_resuming_a_manually_suspended_run_after_a_pod_restart_does_not_count_as_approval():
+def test_resuming_a_manually_suspended_run_is_not_an_approval_even_if_its_pod_was_restarted():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
     lab.at(330, lab.kill_pod)
@@ -261,7 +261,7 @@ def test_only_a_dead_worker_is_replaced_while_the_maintenance_window_is_closed()
     assert (lab.permitted, ends(run), run.exit) == (["w-2"], [Decision.ROLL], None)
 
 
-def test_run_keeps_waiting_if_two_control_plane_machines_are_down_when_the_maintenance_window_opens():
+def test_run_does_not_resume_in_a_maintenance_window_while_two_control_plane_machines_are_down():
     lab = Watched("w")
     lab.at(1190, lambda: [faults.not_ready(lab, name) for name in ("cp-1", "cp-2")])
     run = lab.run(1290, **SOON)

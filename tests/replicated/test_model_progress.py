@@ -38,7 +38,7 @@ def test_safety_model_flags_a_run_that_succeeds_before_the_last_machine_replacem
     assert script.unsafe() == {"early-success"}
 
 
-def test_safety_checker_accepts_a_run_that_completes_a_scale_down_without_waiting_for_the_soak_time() -> None:
+def test_safety_checker_reports_no_violation_if_a_run_skips_the_soak_time_after_a_scale_down() -> None:
     script = Script(soak=600)
     script.pool("w", replicas=2)
     script.permit("w-3")
@@ -47,7 +47,7 @@ def test_safety_checker_accepts_a_run_that_completes_a_scale_down_without_waitin
 
 
 @pytest.mark.parametrize("cause", [None, "commit", "budget"])
-def test_safety_checker_flags_a_run_that_fails_for_no_good_reason(
+def test_safety_checker_flags_a_failed_run_unless_a_new_commit_or_a_budget_violation_explains_it(
     cause: str | None,
 ) -> None:
     script = Script()

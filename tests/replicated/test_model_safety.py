@@ -37,7 +37,7 @@ def test_permit_that_removes_two_copies_of_the_same_volume_at_once_is_reported_a
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(LAG + 14, set()), (LAG + 16, {"failing-check"})])
-def test_safety_checker_reports_a_permit_granted_when_storage_has_been_unhealthy_long_enough_to_notice(
+def test_safety_checker_flags_a_permit_granted_after_the_run_had_time_to_notice_unhealthy_storage(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()
@@ -51,7 +51,7 @@ def test_safety_checker_reports_a_permit_granted_when_storage_has_been_unhealthy
     ("age", "pod_lost", "kinds"),
     [(35, False, set()), (45, False, {"last-copy", "overlap"}), (45, True, set())],
 )
-def test_safety_model_flags_a_permit_that_is_used_45_seconds_after_another_machine_was_removed(
+def test_safety_model_flags_a_permit_that_is_still_usable_long_after_another_machine_was_removed(
     age: float, pod_lost: bool, kinds: set[str]
 ) -> None:
     script = Script()
@@ -85,7 +85,7 @@ def test_safety_model_flags_a_permit_that_is_granted_before_the_previous_machine
     ],
     ids=["no Node", "never Ready", "up to date", "was Ready"],
 )
-def test_removing_a_new_machine_while_a_check_fails_is_unsafe_if_that_machine_was_ever_ready(
+def test_safety_checker_flags_removing_a_once_ready_new_machine_while_a_health_check_fails(
     successor: dict, kinds: set[str]
 ) -> None:
     script = Script()
@@ -112,7 +112,7 @@ def test_safety_model_flags_the_removal_of_a_machine_other_than_the_one_that_has
 
 
 @pytest.mark.parametrize("unmet", [None, "option", "duration", "Node is Ready", "failed before", "other machine"])
-def test_safety_model_flags_a_repair_that_ignores_a_failing_health_check_when_that_is_not_allowed(
+def test_safety_model_flags_a_repair_that_skips_a_failing_health_check_without_justification(
     unmet: str | None,
 ) -> None:
     script = Script(skip_for_repair=unmet != "option")
@@ -130,7 +130,7 @@ def test_safety_model_flags_a_repair_that_ignores_a_failing_health_check_when_th
 
 
 @pytest.mark.parametrize("reason", [None, "broken", "upgrade"])
-def test_control_plane_permit_with_a_worker_missing_is_unsafe_except_for_a_repair_or_an_upgrade(
+def test_safety_model_flags_an_ordinary_control_plane_permit_while_a_worker_is_missing(
     reason: str | None,
 ) -> None:
     script = Script()
@@ -167,7 +167,7 @@ def test_safety_checker_reports_a_violation_if_a_permit_is_used_after_the_pools_
 
 
 @pytest.mark.parametrize(("age", "kinds"), [(30, set()), (50, {"halted"})])
-def test_safety_checker_flags_a_machine_removal_that_starts_50_seconds_after_the_run_was_suspended(
+def test_safety_checker_flags_a_machine_removal_that_starts_well_after_the_run_was_suspended(
     age: float, kinds: set[str]
 ) -> None:
     script = Script()

@@ -63,7 +63,7 @@ def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> No
 
 @pytest.mark.parametrize("seed", seeds(0, 3, 8))
 @pytest.mark.parametrize("situation", RARE)
-def test_rollout_with_a_rare_fault_violates_no_rule_of_the_safety_model(situation: str, seed: int) -> None:
+def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: str, seed: int) -> None:
     scenario, disturbance = RARE[situation]
     assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
 
@@ -75,7 +75,7 @@ def test_operator_is_reminded_daily_of_a_health_check_that_never_passes() -> Non
 
 
 @pytest.mark.thorough
-def test_safety_model_detects_unsafe_removals_when_a_run_has_no_storage_health_check() -> None:
+def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_check() -> None:
     class Careless(Operator):
         def parameters(self) -> dict[str, str]:
             return super().parameters() | {"checks": ""}

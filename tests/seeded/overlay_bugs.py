@@ -16,7 +16,7 @@ BUGS = (
         HOMELAB,
         '_metadata(cluster, pool.name, "-1")',
         '_metadata(cluster, pool.name, "0")',
-        V + "test_control_plane_has_the_last_sync_wave",
+        V + "test_argo_cd_sync_waves_apply_the_control_plane_after_the_workers",
     ),
     Bug(
         "w-surge",
@@ -79,6 +79,6 @@ BUGS = (
         ARGO_CD,
         '"MachinesSpecUpToDate", "Resized"',
         '"Resized"',
-        H + "test_talos_control_plane_has_the_expected_argo_cd_health_at_each_stage_of_a_recorded_rollout",
+        H + "test_argo_cd_health_check_rates_a_talos_control_plane_as_progressing_during_its_rollout",
     ),
 )

@@ -63,7 +63,7 @@ BUGS = (
         BACKSTOP_KNOBS,
         "    NoAnswer.UNREACHABLE,\n    NoAnswer.NOT_ASKED,\n    NoAnswer.FOREIGN,\n",
         "    NoAnswer.FOREIGN,\n    NoAnswer.UNREACHABLE,\n    NoAnswer.NOT_ASKED,\n",
-        STRANGERS + "machine_counts_as_unreachable_even_if_an_unrelated_server_answers_at_one_of_its_addresses[plain]",
+        STRANGERS + "response_from_an_unrelated_server_does_not_make_an_unreachable_machine_count_as_reachable[plain]",
     ),
     Bug(
         "t-stranger-takes-the-time",
@@ -115,7 +115,7 @@ BUGS = (
         AUTHORITY,
         "asks_for_a_certificate(error) or None",
         "asks_for_a_certificate(error)",
-        STRANGERS + "error_for_a_hanging_server_with_an_unknown_ca_suggests_maintenance_mode_or_another_cluster",
+        STRANGERS + "error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_the_server_hangs",
     ),
     Bug(
         "t-any-authority",

@@ -108,7 +108,7 @@ def caught(bug: Bug, whole: Path, folder: Path) -> str:
     return "" if failed else f"{bug.test} ended with {code}\n{said[-800:]}"
 
 
-def test_tests_named_by_seeded_bugs_pass_on_unmodified_code(tmp_path: Path) -> None:
+def test_tests_that_must_catch_the_injected_bugs_pass_on_the_unmodified_code(tmp_path: Path) -> None:
     with processes() as pool:
         code, said = pool.submit(run, copy(tmp_path), *sorted({bug.test for bug in BUGS})).result()
     assert code == 0, said[-3000:]

@@ -24,7 +24,7 @@ R, S = (
 NAMING, TRIGGERED = "guards/shared/naming.py", "guards/kube/argo/triggered.py"
 AGREE = T + "test_sensor_template_and_python_code_derive_the_same_valid_workflow_name"
 LITTLE = R + "test_event_source_sensor_and_backstop_have_minimal_permissions"
-LEFT = U + "test_periodic_resync_starts_a_run_only_for_a_recent_control_plane_change_that_never_triggered_one"
+LEFT = U + "test_periodic_resync_starts_a_run_only_for_a_recent_change_whose_trigger_event_was_missed"
 
 BUGS = (
     Bug("filter-deletion", TRIGGER, "if new.deletionTimestamp ~= nil then return false end\n", "", F + "[deletion]"),
@@ -39,7 +39,7 @@ BUGS = (
     Bug("name-ends-in-a-dot-at-the-sensor", TRIGGER, ' | trimSuffix "." }}', " }}", AGREE),
     Bug("name-is-another-one", NAMING, ".removesuffix('-').removesuffix('.')", ".rstrip('-.')", T + "test_triggered_workflow_name_is_unchanged_from_previous_release"),
     Bug("dots-in-keys", TRIGGER, 'key.replace(".", r"\\.")', "key", T + "test_argo_events_sensor_and_periodic_resync_create_identical_workflows"),
-    Bug("postponed-without-a-word", TRIGGERED, ", **described}", "}", T + "test_triggered_run_has_template_labels_and_annotations_from_creation"),
+    Bug("postponed-without-a-word", TRIGGERED, ", **described}", "}", T + "test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines"),
     Bug("postponed-submission-without-a-word", "workflows/submission/workflow.py",
         "            **_described(target),\n", "",
         "tests/cli/test_submit.py::test_submitted_workflow_spec_contains_only_the_template_reference_and_the_arguments"),
@@ -62,17 +62,17 @@ BUGS = (
     Bug("lost-old-early", UNATTENDED, "now - generation.changed_at >= RUN_KEPT", "now - generation.changed_at >= RUN_KEPT / 2",
         LEFT + "[almost a week]"),
     Bug("lost-age-unknown", UNATTENDED, "return StartDecision(Need.UNKNOWN,", "return StartDecision(Need.NOTHING,", LEFT + "[age unknown]"),
-    Bug("look-status-counts", LOOK, 'not text(manager, "subresource") and ', "", L + "test_backstop_starts_no_run_for_a_deleting_unlabelled_or_long_unchanged_control_plane[old, only the status is young]"),
+    Bug("look-status-counts", LOOK, 'not text(manager, "subresource") and ', "", L + "test_backstop_starts_no_run_if_the_control_plane_is_deleting_unlabelled_or_not_recently_changed[old, only the status is young]"),
     Bug("look-labels-count", LOOK, ' and "f:spec" in mapping(manager, "fieldsV1")', "",
-        L + "test_backstop_starts_no_run_for_a_deleting_unlabelled_or_long_unchanged_control_plane[old, only others' fields are young]"),
+        L + "test_backstop_starts_no_run_if_the_control_plane_is_deleting_unlabelled_or_not_recently_changed[old, only others' fields are young]"),
     Bug("look-oldest", LOOK, "return max((time", "return min((time", L + "test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry"),
     Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_periodic_resync_succeeds_if_the_sensor_has_just_created_the_same_workflow"),
-    Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_api_error_fails_the_periodic_resync_with_a_message_that_names_the_affected_control_plane[look]"),
+    Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_backstop_command_fails_on_an_api_error_and_names_the_affected_control_plane[look]"),
     Bug("look-stops-at-the-first", LOOK, "yield _failed(f\"{kind}s in {namespace}\", error)\n        return",
         "raise", L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
     Bug("look-all-is-well", LOOK, "Result(wrong[0].exit if wrong else Exit.DONE,", "Result(Exit.DONE,",
         L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
-    Bug("look-silent", LOOK, "    if not found:\n", "    if False:\n", L + "test_backstop_succeeds_and_reports_it_if_a_namespace_has_no_control_plane"),
+    Bug("look-silent", LOOK, "    if not found:\n", "    if False:\n", L + "test_backstop_command_succeeds_with_a_note_if_a_namespace_has_no_control_plane"),
     Bug("flags-of-others", FLAGS, "    if foreign:\n", "    if False:\n", "tests/steps/test_flags.py::test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error"),
     Bug("sensor-reads", ACCESS, 'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)',
         'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create", "list")),)', LITTLE),

@@ -138,7 +138,7 @@ def test_safety_checker_of_the_test_suite_reports_each_kind_of_forbidden_reboot(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("stage", [("workers", False)], indirect=True)
-def test_hung_machine_is_rebooted_and_then_deleted_if_the_step_process_is_not_interrupted(stage: Stage) -> None:
+def test_step_that_receives_no_signal_reboots_a_hung_machine_and_then_deletes_it(stage: Stage) -> None:
     said = last_word(stage.start())
     assert [act.action for act in stage.acts] == ["reboot", "delete"], said
     assert stage.violations() == []

@@ -44,9 +44,7 @@ def test_machine_deployments_observed_generation_lags_while_the_admission_policy
     [({}, ["w-1"]), ({"floor": 0}, ["w-1"]), ({"floor": 3}, []), ({"generation": 9}, []), ({"uid": "other"}, []),
      ({"revokedAt": "2026-01-05T00:00:00Z"}, [])],
 )  # fmt: skip
-def test_worker_permit_allows_one_removal_unless_it_is_revoked_or_does_not_match_the_machine_set(
-    world, changes, expected
-):
+def test_only_a_valid_worker_permit_lets_a_machine_set_remove_one_machine(world, changes, expected):
     permit_worker(world, **changes)
     assert removed(world) == expected
 

@@ -174,7 +174,7 @@ def test_simulator_blames_quorum_loss_on_an_earlier_machine_deletion_that_left_e
     assert simulation.etcd_lost_by(*simulation.deletes_by_api)
 
 
-def test_quorum_loss_is_not_attributed_to_a_machine_delete_if_quorum_would_be_lost_anyway() -> None:
+def test_quorum_loss_is_not_blamed_on_a_deletion_that_made_no_difference() -> None:
     simulation, _ = lab(4)
     simulation.plan(f"{CP}-5", boot=NEVER)
     delete(simulation, f"{CP}-1")
@@ -264,7 +264,7 @@ def test_five_machine_control_plane_rollout_completes_although_a_dead_etcd_membe
     assert not simulation.etcd_quorum_lost
 
 
-def test_member_that_left_etcd_blocks_rollout_until_its_machine_reboots() -> None:
+def test_control_plane_machine_that_dropped_out_of_etcd_blocks_the_rollout_until_it_reboots() -> None:
     """The missing member makes EtcdClusterHealthyCondition False, and the provider stalls (CACPPT #237 and #262)."""
     simulation, talos = lab()
     etcd_faults.leave_etcd(simulation, f"{CP}-1")
@@ -299,7 +299,7 @@ def test_a_reboot_starts_etcd_again(ill: Callable[[Simulation, str], None]) -> N
     assert not seen(simulation, talos, 2).learner
 
 
-def test_graceful_leave_is_refused_while_one_of_three_members_is_down() -> None:
+def test_etcd_does_not_let_a_healthy_member_leave_while_one_of_three_members_is_down() -> None:
     """As in etcd's mayRemoveMember: with one of three members down, only the dead one may be removed."""
     simulation, _ = lab()
     faults.power_loss(simulation, f"{CP}-1")

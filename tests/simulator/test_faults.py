@@ -56,7 +56,7 @@ def test_run_succeeds_despite_a_timeout_at_any_single_request() -> None:
 
 
 @pytest.mark.thorough
-def test_forbidden_response_at_any_request_fails_run_with_forbidden_exit_code() -> None:
+def test_run_fails_with_the_permission_exit_code_whichever_api_request_is_forbidden() -> None:
     endings = {number: run(Faulty(number, Forbidden("no"))) for number in range(1, length() + 1)}
     assert {ending.exit for ending in endings.values()} == {Exit.FORBIDDEN}
 

@@ -180,7 +180,7 @@ def test_power_loss_during_reboot_keeps_machine_down_until_recovery(
         (None, None, True),
     ],
 )
-def test_each_injected_reboot_fault_has_the_expected_error_and_effect_on_the_machine(
+def test_injected_reboot_fault_decides_which_error_is_raised_and_whether_the_machine_reboots(
     simulation: Simulation, talos: SimulatedTalos, fault: RebootFault, error: type[Exception] | None, happens: bool
 ) -> None:
     faults.reboot_fault(simulation, OLD, fault)

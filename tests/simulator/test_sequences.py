@@ -48,7 +48,7 @@ def control_plane_roll(ready_after: float) -> list[tuple[int, int]]:
     return recording.pairs
 
 
-def test_control_plane_with_fast_nodes_has_at_most_one_machine_not_ready() -> None:
+def test_at_most_one_control_plane_machine_is_not_ready_if_new_nodes_become_ready_quickly() -> None:
     pairs = control_plane_roll(0.5)
     assert pairs == [(0, 0), *[(1, 0), (1, 1), (0, 0), (0, 1), (0, 0)] * 3]
 

@@ -37,7 +37,7 @@ def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_n
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)
-def test_every_remediation_rule_that_rehearse_cannot_simulate_is_mentioned_in_a_test_file(rule: str) -> None:
+def test_each_remediation_rule_without_a_rehearse_scenario_appears_in_a_test_file(rule: str) -> None:
     _, file = NOT_PLAYED[rule]
     assert rule in (ROOT / file).read_text()
 
@@ -56,7 +56,7 @@ def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scen
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
-def test_simulated_fault_ends_the_run_with_its_declared_exit_code_and_logs_its_rule_id(name: str) -> None:
+def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_definition(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected, timeline(played)
     assert f"[{fault.rule}]" in timeline(played) or not fault.rule
@@ -72,5 +72,5 @@ def test_fault_scenario_timeline_matches_golden_file(file: str) -> None:
     assert timeline(story(name)) == path.read_text(encoding="utf-8")
 
 
-def test_golden_files_and_listed_scenarios_correspond_one_to_one() -> None:
+def test_golden_folder_has_no_missing_or_unused_scenario_file() -> None:
     assert sorted(f"{path.parent.name}/{path.stem}" for path in GOLDEN.glob("*/*")) == sorted(READ)

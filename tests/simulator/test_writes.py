@@ -135,7 +135,7 @@ def test_mutating_client_copies_does_not_change_the_stored_lease(simulation: Sim
         ({}, {"resourceVersion": "1"}, "resourceVersion should not be set"),
     ],
 )
-def test_lease_with_invalid_spec_or_metadata_is_rejected(
+def test_simulated_api_server_rejects_a_lease_with_invalid_spec_or_metadata(
     simulation: Simulation, spec: dict[str, Any], metadata: dict[str, Any], message: str
 ) -> None:
     body = lease(**metadata)
@@ -144,7 +144,7 @@ def test_lease_with_invalid_spec_or_metadata_is_rejected(
         simulation.create(LEASE, NAMESPACE, body)
 
 
-def test_creating_a_lease_with_another_kind_in_the_request_body_is_rejected(simulation: Simulation) -> None:
+def test_simulated_api_server_refuses_to_create_a_lease_from_a_body_of_another_kind(simulation: Simulation) -> None:
     with pytest.raises(Invalid, match="apiVersion and kind are"):
         simulation.create(LEASE, NAMESPACE, lease() | {"kind": "Event"})
 

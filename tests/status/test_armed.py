@@ -55,7 +55,7 @@ def test_watch_with_the_arm_brake_flag_pauses_only_pools_whose_rollout_exceeds_t
     assert paused(polled(snapshot(*machines), budgetScope=budget_scope)) == expected
 
 
-def test_arm_brake_pauses_when_two_control_plane_machines_are_down_despite_a_larger_cluster_budget() -> None:
+def test_arm_brake_flag_pauses_the_control_plane_with_two_machines_down_even_if_the_budget_is_two() -> None:
     seen = snapshot(*CP_VIOLATED, old("w-1"), old("w-2"), old("w-3"))
     assert paused(polled(seen, budgetScope="cluster", maxConcurrentUnavailable=2)) == [CP]
 

@@ -91,7 +91,7 @@ def test_manual_pause_of_a_machine_deployment_survives_the_brake_and_release_com
     assert pauses(rolling) == [pause.Pause(MACHINE_DEPLOYMENT, WORKERS, "")]
 
 
-def test_pausing_the_machine_sets_is_suggested_if_an_already_paused_deployment_is_missing_a_machine(
+def test_pausing_the_machine_sets_is_suggested_if_a_paused_machine_deployment_is_missing_a_machine(
     rolling: Person,
 ) -> None:
     faults.pause(rolling, "MachineDeployment", WORKERS)
@@ -163,7 +163,7 @@ def test_brake_still_pauses_the_workers_if_pausing_the_control_plane_is_forbidde
 
 
 @pytest.mark.thorough
-def test_brake_names_the_machine_whose_deletion_continues() -> None:
+def test_brake_command_names_the_machine_whose_deletion_continues_despite_the_pause() -> None:
     both = world("healthy", 3)
     while not any(machine.deleting_since for machine in poller(both).poll().machines):
         both.advance(5)
@@ -172,7 +172,7 @@ def test_brake_names_the_machine_whose_deletion_continues() -> None:
     assert f"{CONTROL_PLANE}-2" in line
 
 
-def test_release_restores_the_annotations_to_their_state_before_brake(rolling: Person) -> None:
+def test_release_command_undoes_the_annotation_changes_of_the_brake_command(rolling: Person) -> None:
     records = [*rolling.pools(), *rolling.all("MachineSet")]
     before = [dict(each.annotations) for each in records]
     brake(rolling)
@@ -246,5 +246,5 @@ def test_annotations_and_field_managers_show_whether_the_brake_command_paused_an
     assert pause.braked_by({"kind": kind, "metadata": metadata}) == by
 
 
-def test_release_command_recognizes_pauses_by_the_field_manager_name_that_the_api_client_uses() -> None:
+def test_field_manager_constant_matches_the_api_clients_user_agent() -> None:
     assert calls._USER_AGENT.partition("/")[0] == pause.FIELD_MANAGER

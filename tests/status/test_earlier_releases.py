@@ -57,7 +57,7 @@ def test_suggested_pause_commands_are_recovered_from_a_lease_written_by_an_earli
     assert last.sentence.endswith("[G2]")
 
 
-def test_report_of_an_old_enforce_mode_run_without_replacement_records_lists_machines_and_permits() -> None:
+def test_report_lists_the_machines_and_permits_of_an_enforce_mode_run_from_an_earlier_release() -> None:
     found = report(recorded("de0afab", "enforced")["workflow"])
     assert (found.run.exit, found.replaced, found.replacements, found.missing) == (0, 3, (), ())
     assert (pairs(found), sum(each.granted for each in found.permits)) == ([("1", "4"), ("2", "5"), ("3", "6")], 3)
@@ -136,7 +136,7 @@ def test_report_pairs_each_new_machine_with_the_one_it_replaced_in_a_log_from_an
     ]
 
 
-def test_legacy_log_parser_pairs_a_new_machine_with_the_old_machine_that_has_already_disappeared() -> None:
+def test_legacy_log_parser_treats_a_new_machine_as_the_replacement_of_the_one_that_is_already_gone() -> None:
     found = told(counted(0, 3), counted(1, 1, "w-1, w-2"), counted(2, 1, "w-1"), counted(3, 1, "w-1", "w-1, w-4"))
     assert [place[-1][0] for place in found] == ["w-1", "w-4"]
 
@@ -147,7 +147,7 @@ def test_report_does_not_mistake_an_old_machine_that_goes_down_for_a_new_machine
     assert found[0][-1] == ("w-1", State.ABSENT, 58)
 
 
-def test_parser_of_old_run_logs_reports_a_new_machine_as_down_if_it_fails_after_being_ready() -> None:
+def test_new_machine_that_fails_after_being_ready_is_parsed_as_down_from_an_old_log() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, down="w-4"), counted(2, 3), counted(3, 2, down="w-4"))
     assert [state for _, state, _ in found[0]] == [State.DELETING, State.STARTING, State.READY, State.DOWN]
 
@@ -160,7 +160,7 @@ def test_machines_do_not_count_as_down_during_an_api_outage_in_the_log_of_an_ear
     assert [place.down for place in places] == [timedelta(0)] * 2
 
 
-def test_parser_of_old_run_logs_keeps_the_state_of_a_machine_that_a_shortened_list_omits() -> None:
+def test_machine_keeps_its_state_when_an_old_runs_log_omits_it_from_a_truncated_list() -> None:
     found = told(counted(0, 2, "w-1"), counted(1, 2, "w-8, w-9 and 7 more"))
     assert found[0] == [("w-1", State.DELETING, 60)]
 
@@ -194,5 +194,5 @@ def test_report_does_not_guess_which_machine_replaced_which_across_a_gap_in_the_
     assert [place[-1][:2] for place in found] == [("w-1", State.UNSEEN), ("w-6", State.STARTING)]
 
 
-def test_machine_is_reported_once_although_an_older_releases_log_lists_it_on_two_lines() -> None:
+def test_report_shows_a_machine_once_even_if_a_log_from_an_older_release_lists_it_twice() -> None:
     assert len(told(*(counted(0, 2, "cp-1", scope=scope) for scope in ("cluster", "control-plane")))) == 1

@@ -86,7 +86,7 @@ def test_every_machine_change_is_printed_once() -> None:
     ]
 
 
-def test_cli_throttles_polling_after_too_many_api_requests_until_the_rollout_makes_progress() -> None:
+def test_cli_is_throttled_after_too_many_api_requests_and_rollout_progress_lifts_the_throttle() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)
     eyes.watch()

@@ -176,17 +176,17 @@ def paired(*events: Event) -> list[tuple[str, str, State]]:
     return [(slot.was, slot.now, slot.spans[-1].state) for slot in slots(events, after(3600))]
 
 
-def test_report_treats_a_new_machine_as_the_replacement_of_a_deleted_one_only_within_the_same_pool() -> None:
+def test_report_pairs_a_deleted_machine_only_with_a_new_machine_of_the_same_pool() -> None:
     found = paired(change(0, "a-1", State.ABSENT), change(1, "b-1", State.ABSENT), change(2, "b-2", State.STARTING))
     assert found == [("a-1", "a-1", State.ABSENT), ("b-1", "b-2", State.STARTING)]
 
 
-def test_report_does_not_assume_that_a_machine_seen_at_the_first_poll_replaces_a_deleting_one() -> None:
+def test_report_does_not_pair_a_new_and_a_deleting_machine_that_both_existed_when_the_run_began() -> None:
     found = paired(Started(after(0)), change(0, "a-2", State.DELETING), change(0, "a-4", State.STARTING))
     assert found == [("a-2", "a-2", State.DELETING), ("", "a-4", State.STARTING)]
 
 
-def test_report_assumes_after_a_step_restart_that_earlier_deletions_and_machine_outages_have_ended() -> None:
+def test_report_treats_a_machine_as_no_longer_down_or_deleting_after_the_step_restarts() -> None:
     found = paired(change(0, "a-1", State.DELETING), change(0, "a-2", State.DOWN), Started(after(9)))
     assert found == [("a-1", "a-1", State.ABSENT), ("a-2", "a-2", State.READY)]
 

@@ -20,7 +20,7 @@ class Terminal(io.StringIO):
         return True
 
 
-def test_column_that_does_not_fit_moves_below_its_row_and_empty_column_is_omitted() -> None:
+def test_table_column_that_is_too_wide_for_the_terminal_moves_below_its_row() -> None:
     assert list(table(ROWS, 25)) == [["NAME  FOR  WAITS FOR"], ["w-1   4m   a pod to leave"], ["w-2"]]
     assert list(table(ROWS, 24)) == [["NAME  FOR"], ["w-1   4m", "  waits for: a pod to", "  leave"], ["w-2"]]
 

@@ -49,7 +49,9 @@ NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6
         (machine("w-1", updating="kubelet"), Phase.UPDATING, LONG_AGO),
     ],
 )
-def test_phase_and_its_start_time_are_derived_from_machine_state(seen: Machine, expected: Phase, began: object) -> None:
+def test_machine_gets_the_displayed_phase_such_as_deleting_or_booting_that_matches_its_state(
+    seen: Machine, expected: Phase, began: object
+) -> None:
     assert (phase(seen), since(seen)) == (expected, began)
 
 
@@ -61,7 +63,7 @@ def test_usual_durations_are_derived_from_machine_timestamps() -> None:
     assert usual.of(Phase.SETTLING) is None
 
 
-def test_time_between_replacements_is_not_estimated_from_machines_that_were_created_together() -> None:
+def test_machines_created_at_the_same_time_give_no_estimate_of_the_interval_between_replacements() -> None:
     together = [machine(f"w-{n}", created_at=after(n), ready_since=after(360 + n)) for n in (1, 2, 3)]
     assert pace(together) == Pace(None, 6 * MINUTE, 3)
 
@@ -126,7 +128,7 @@ def test_time_left_for_missing_replica_is_the_usual_startup_time() -> None:
     assert left(*NEW[:2]) == (6 * MINUTE, Source.THIS_ROLL)
 
 
-def test_time_left_sums_control_plane_and_workers_if_workers_must_wait_for_a_version_upgrade() -> None:
+def test_time_estimate_for_workers_includes_the_control_plane_upgrade_that_they_must_wait_for() -> None:
     """Cluster API creates no worker during a control-plane version change, unless that preflight check is skipped."""
     before = {str(pool(scope)): Pace(10 * MINUTE, 6 * MINUTE, 3) for scope in (CP, WORKERS)}
 
@@ -145,7 +147,7 @@ def test_time_left_sums_control_plane_and_workers_if_workers_must_wait_for_a_ver
     assert minutes("v1.10.0", "workers") is None
 
 
-def test_time_left_is_none_without_remaining_work_or_known_replacement_durations() -> None:
+def test_no_time_estimate_is_given_if_nothing_is_left_to_replace_or_no_durations_are_known() -> None:
     assert left() is None
     assert left(old("w-1", created_at=LONG_AGO), old("w-2"), old("w-3")) is None
 

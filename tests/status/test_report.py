@@ -75,7 +75,7 @@ def test_truncated_or_lost_timeline_is_listed_as_missing() -> None:
     assert "killed" in of(finished()).missing[0]
 
 
-def test_report_lists_this_runs_remediation_actions_and_the_warning_events_from_other_controllers() -> None:
+def test_report_timeline_includes_the_runs_remediation_actions_and_kubernetes_warning_events() -> None:
     simulation = world("converged")
     deleting = "01-05 00:00:00 workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)"
     workflow = finished(timeline=deleting)

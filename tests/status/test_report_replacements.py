@@ -55,7 +55,7 @@ def test_report_of_a_failed_run_lists_its_unfinished_machine_replacements(tmp_pa
     ],
     ids=["inherited", "inherited and open", "of a later run", "closed by hand", "lost", "lost but stored", "twice"],
 )
-def test_replacements_are_reconstructed_from_incomplete_events_and_stored_records(
+def test_report_lists_a_machine_replacement_even_if_its_start_or_end_event_is_missing(
     past: History, records: tuple[Replacement, ...], failed: bool, expected: list
 ) -> None:
     found = replacements(past, Records(records), after(5), failed=failed)

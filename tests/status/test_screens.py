@@ -137,7 +137,7 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
     assert commands == (f"kubectl -n default describe taloscontrolplane {CONTROL_PLANE}",)
 
 
-def test_machine_set_blocked_by_version_skew_is_explained_once() -> None:
+def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_once() -> None:
     simulation = with_run("converged", 0, run("Running", node("workers", "Running")))
     simulation.change(WORKERS, version="v1.36.0")
     simulation.advance(600)
@@ -172,7 +172,7 @@ def test_every_output_line_fits_the_terminal_width_except_kubectl_commands(width
     assert [line for line, _ in lines if len(line) > width and not line.startswith("    kubectl ")] == []
 
 
-def test_versions_are_deduplicated_and_sorted_numerically() -> None:
+def test_kubernetes_versions_are_listed_in_numeric_order_without_duplicates() -> None:
     assert in_order_of_age(["v1.10.0", "v1.9.10", "", "v1.9.9", "v1.10.0"]) == ("v1.9.9", "v1.9.10", "v1.10.0")
 
 

@@ -18,7 +18,7 @@ from tests.core.builders import CP, WORKERS, pool
         ("v1.37.0", "", None),
     ],
 )
-def test_workers_cannot_be_created_if_newer_than_the_control_plane_or_over_three_minor_versions_older(
+def test_workers_newer_than_the_control_plane_or_over_three_minors_older_are_reported_as_version_skew(
     wanted: str, served: str, expected: str | None
 ) -> None:
     workers, control_plane = pool(WORKERS, version=wanted), pool(CP, version=served)

@@ -172,7 +172,7 @@ LEFT = {
 
 
 @pytest.mark.parametrize("case", LEFT)
-def test_backstop_starts_no_run_for_a_deleting_unlabelled_or_long_unchanged_control_plane(
+def test_backstop_starts_no_run_if_the_control_plane_is_deleting_unlabelled_or_not_recently_changed(
     case: str, api: FakeApi, poll: Resync
 ) -> None:
     serve(api, LEFT[case])
@@ -188,7 +188,7 @@ def test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_ent
 
 
 @pytest.mark.parametrize("managers", [[manager(None)], [{"operation": "Update"}]], ids=["no time", "no fields"])
-def test_periodic_resync_starts_no_run_and_suggests_submit_if_the_time_of_the_spec_change_is_unknown(
+def test_periodic_resync_starts_no_run_if_it_cannot_tell_when_the_spec_changed(
     managers: list[Any], api: FakeApi, poll: Resync
 ) -> None:
     serve(api, control_plane("cp", *managers))
@@ -199,7 +199,7 @@ def test_periodic_resync_starts_no_run_and_suggests_submit_if_the_time_of_the_sp
     assert ending.sentence.endswith("next: capi-rollout submit --cluster homelab --cluster-namespace default")
 
 
-def test_backstop_succeeds_and_reports_it_if_a_namespace_has_no_control_plane(api: FakeApi, poll: Resync) -> None:
+def test_backstop_command_succeeds_with_a_note_if_a_namespace_has_no_control_plane(api: FakeApi, poll: Resync) -> None:
     serve(api)
 
     ending = poll()
@@ -234,7 +234,7 @@ FAILURES = {
 
 
 @pytest.mark.parametrize("case", FAILURES)
-def test_api_error_fails_the_periodic_resync_with_a_message_that_names_the_affected_control_plane(
+def test_backstop_command_fails_on_an_api_error_and_names_the_affected_control_plane(
     case: str, api: FakeApi, poll: Resync
 ) -> None:
     verb, path, answer, code = FAILURES[case]

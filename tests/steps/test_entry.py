@@ -103,7 +103,7 @@ def test_step_runs_in_daemon_thread_with_signal_handler_installed(monkeypatch: p
 
 
 @pytest.mark.parametrize(("sent", "code"), [(signal.SIGTERM, 75), (signal.SIGINT, 130)])
-def test_sigterm_and_sigint_stop_the_step_with_exit_codes_75_and_130(
+def test_step_exits_with_code_75_on_sigterm_and_130_on_sigint(
     sent: signal.Signals, code: int, timers: list[Any], said: io.StringIO, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stops: list[threading.Event] = []

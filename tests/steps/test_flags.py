@@ -96,7 +96,7 @@ def test_version_mismatch_between_workflow_template_and_image_exits_78_before_ot
     assert caught.value.exit is Exit.CONTRACT
 
 
-def test_unknown_parameter_exits_78() -> None:
+def test_step_exits_78_if_it_receives_an_unknown_parameter() -> None:
     with pytest.raises(BadInput, match="sends new") as caught:
         read_parameters({"clusterName": "x", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT

@@ -55,7 +55,7 @@ def test_log_line_is_flushed_immediately(tmp_path: Path) -> None:
         assert (tmp_path / "stdout").read_text() == "12:00:05 the first look\n"
 
 
-def test_unwritable_outputs_raise_no_error(tmp_path: Path) -> None:
+def test_step_raises_no_error_if_its_log_and_output_files_cannot_be_written(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     closed = io.StringIO()
     closed.close()

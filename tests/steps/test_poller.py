@@ -67,7 +67,7 @@ def test_poller_waits_for_the_full_poll_interval_if_no_object_changes() -> None:
 
 
 @pytest.mark.parametrize(("owes", "waits"), [(0.001, [0.001, 9.999]), (0.0005, [9.9995])])
-def test_rate_limit_delay_under_a_millisecond_is_skipped(owes: float, waits: list[float]) -> None:
+def test_poller_does_not_sleep_for_a_rate_limit_delay_of_under_a_millisecond(owes: float, waits: list[float]) -> None:
     world = Counting(owes=owes)
     poller(world)[0].wait(timedelta(seconds=10))
     assert world.waits == waits
@@ -116,7 +116,7 @@ def failing(world: Counting, *errors: KubeError, until: float = float("inf")) ->
     return ask
 
 
-def test_outage_is_retried_every_five_seconds_and_logged_once() -> None:
+def test_step_retries_every_five_seconds_during_an_api_outage_and_logs_the_outage_once() -> None:
     world = Counting()
     polls, out = poller(world)
     assert polls.reachable(failing(world, Unreachable("refused"), until=20)) == "there"
@@ -143,7 +143,7 @@ def test_api_outage_fails_the_step_after_15_minutes_not_counting_an_earlier_outa
         ([Malformed("odd"), Unreachable("refused")], Exit.UNREACHABLE),
     ],
 )
-def test_step_that_gives_up_on_api_errors_exits_as_unreachable_if_any_of_them_was_a_connection_error(
+def test_step_exits_as_unreachable_after_a_long_outage_that_included_a_connection_error(
     errors: list[KubeError], code: Exit
 ) -> None:
     world = Counting()

@@ -59,7 +59,7 @@ def test_step_without_a_talos_client_cannot_remediate() -> None:
         ({"maxRemediations": "0"}, "maxRemediations is 0", "watch mode"),
     ],
 )
-def test_first_log_line_states_how_many_reboots_or_deletes_are_allowed_or_that_the_step_only_watches(
+def test_first_log_line_states_how_many_reboots_or_deletes_the_step_may_perform(
     changes: dict[str, str], only_watches: str | None, said: str
 ) -> None:
     assert _may_do(parameters(**POD | changes), only_watches) == said

@@ -51,9 +51,7 @@ def test_step_needs_no_permission_to_write_leases_when_it_runs_outside_an_argo_w
 
 
 @pytest.mark.parametrize(("scope", "code"), [("all", Exit.DONE), ("workers", Exit.REFUSED)])
-def test_cluster_without_workers_fails_the_workers_step_only_if_the_run_is_for_workers_alone(
-    scope: str, code: Exit
-) -> None:
+def test_cluster_without_workers_fails_a_workers_only_run_but_not_a_whole_cluster_run(scope: str, code: Exit) -> None:
     simulation = Simulation()
     pool = simulation.find("MachineDeployment", WORKERS)
     assert pool
@@ -72,7 +70,7 @@ def test_preflight_refuses_while_another_run_holds_the_lease() -> None:
     assert "[fence]" in ending.sentence
 
 
-def test_preflight_started_from_a_shell_does_not_look_for_a_newer_run() -> None:
+def test_preflight_run_from_a_shell_does_not_check_whether_a_newer_workflow_supersedes_it() -> None:
     """A step started from a shell has no Workflow namespace in which to search for a newer run."""
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version="v1.35.1")
@@ -93,7 +91,7 @@ def test_report_step_mentions_failure_to_release_the_lease() -> None:
     assert says(ending.sentence, "Lease", "its holder is 3")
 
 
-def test_missing_rbac_permission_sets_the_decision_output_to_refused_in_preflight_but_not_later_steps() -> None:
+def test_only_the_preflight_step_outputs_a_refused_decision_when_an_rbac_permission_is_missing() -> None:
     simulation = Simulation()
     simulation.revoked.add(("list", "machines"))
     assert Run(simulation).step("preflight").decision is Decision.REFUSED

@@ -79,7 +79,7 @@ def test_workers_only_run_needs_no_rbac_permissions_for_the_control_plane() -> N
     assert Run(simulation).step("preflight", scope="workers").exit is Exit.DONE
 
 
-def test_preflight_exits_with_forbidden_if_its_pod_may_not_read_its_own_workflow() -> None:
+def test_preflight_fails_with_a_permission_error_if_rbac_denies_reading_its_own_workflow() -> None:
     simulation = Simulation()
     simulation.revoked.add(("get", "workflows"))
     assert Run(simulation).step("preflight", workflowNamespace="argo").exit is Exit.FORBIDDEN
@@ -94,7 +94,7 @@ def test_permission_revoked_during_run_exits_77() -> None:
     assert "machines" in ending.sentence
 
 
-def test_unknown_cluster_is_refused_with_command_to_list_clusters() -> None:
+def test_preflight_refuses_an_unknown_cluster_name_and_suggests_kubectl_get_clusters() -> None:
     ending = Run(Simulation()).step("preflight", clusterName="homelap")
     assert ending.exit is Exit.REFUSED
     assert "homelap" in ending.sentence
@@ -188,7 +188,7 @@ class OneWorkflow(Simulation):
 
 @pytest.mark.parametrize(("exists", "asked", "decision"), [(True, "1", "superseded"), (False, "1", "roll"),
                                                            (True, "2", "roll"), (True, "", "roll")])  # fmt: skip
-def test_preflight_ends_a_run_as_superseded_only_if_a_newer_control_plane_change_has_its_own_run(
+def test_preflight_ends_an_outdated_run_if_a_newer_control_plane_change_already_has_its_own_run(
     exists: bool, asked: str, decision: str
 ) -> None:
     simulation = OneWorkflow()

@@ -91,7 +91,7 @@ def test_next_poll_relists_every_kind_if_the_previous_decision_asks_for_it(
     assert world.looks == [world.kinds if relist else frozenset()]
 
 
-def test_step_may_poll_at_full_speed_again_when_the_rollout_makes_progress(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rate_limit_for_polls_is_reset_when_the_rollout_makes_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     """A rollout is polled often while machines are replaced, and rarely while it is stuck."""
     world = World()
 

@@ -24,9 +24,7 @@ def test_step_outputs_the_suspend_duration_rounded_up_to_whole_seconds(
 
 
 @pytest.mark.parametrize("code", Exit)
-def test_step_cancels_a_pending_approval_request_only_if_argo_will_not_retry_the_step(
-    tmp_path: Path, code: Exit
-) -> None:
+def test_step_that_argo_will_retry_does_not_cancel_a_pending_approval_request(tmp_path: Path, code: Exit) -> None:
     journal = Journal(io.StringIO(), outputs=tmp_path)
     journal.release("first")
     journal.end(NOON, Result(code, ""))

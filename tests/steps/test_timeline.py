@@ -188,7 +188,7 @@ def test_run_timeline_is_ordered_by_step_and_attempt() -> None:
     assert list(lines(a_run(), "uid-1")) == RUN
 
 
-def test_workflow_with_same_name_but_other_uid_gives_no_timeline() -> None:
+def test_stored_step_logs_are_not_read_from_a_workflow_with_the_same_name_but_another_uid() -> None:
     assert list(lines(a_run(), "uid-2")) == []
 
 

@@ -48,7 +48,7 @@ def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     assert result.commands
 
 
-def test_stuck_machine_causes_one_notification_and_is_never_remediated() -> None:
+def test_stuck_machine_in_a_cluster_missing_from_the_config_is_notified_but_not_remediated() -> None:
     sent: list[Message] = []
 
     class Receiver:

@@ -17,7 +17,7 @@ UP_FOR = timedelta(hours=1)
 MEMBERS = tuple(Member(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)
 
 
-def test_talos_query_returns_the_identity_of_all_machines_and_the_etcd_status_of_control_plane_machines(
+def test_talos_query_returns_each_machines_hostname_and_version_and_each_etcd_members_status(
     lab: Lab,
 ) -> None:
     lab.machine("cp-1", "127.0.0.1")
@@ -141,7 +141,7 @@ def test_machine_counts_as_unreachable_if_a_different_machine_answers_at_one_of_
 
 
 @pytest.mark.thorough
-def test_query_for_a_machine_without_a_node_ignores_an_answer_from_another_known_machine(lab: Lab) -> None:
+def test_answer_from_another_machines_hostname_is_not_attributed_to_a_machine_without_a_node(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     lab.machine("cp-3", "127.0.0.3", member=0xC3)
     found = lab.client().ask([target("", "127.0.0.9", "127.0.0.3"), target("cp-2", "127.0.0.9")])

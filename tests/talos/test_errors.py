@@ -86,7 +86,7 @@ REFUSED = "our client certificate is refused"
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Exception) else None,
 )  # fmt: skip
-def test_each_error_maps_to_its_failure_reason_and_message(
+def test_each_talos_connection_error_gets_a_failure_category_and_an_explanatory_message(
     error: Exception, doing: str, why: NoAnswer, seen: str
 ) -> None:
     found = silent(error, connection(doing))
@@ -121,7 +121,7 @@ def test_reboot_counts_as_refused_only_for_grpc_statuses_that_mean_it_was_defini
         (ConnectionResetError("ALERT CERTIFICATE"), False),
     ],
 )
-def test_only_the_certificate_required_tls_alert_means_that_the_server_wants_a_client_certificate(
+def test_client_certificate_request_is_recognized_only_by_the_tls_alert_certificate_required(
     error: Exception, asks: bool
 ) -> None:
     assert asks_for_a_certificate(error) is asks

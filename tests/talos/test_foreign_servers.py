@@ -100,7 +100,7 @@ def test_server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreig
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
-def test_machine_counts_as_unreachable_even_if_an_unrelated_server_answers_at_one_of_its_addresses(
+def test_response_from_an_unrelated_server_does_not_make_an_unreachable_machine_count_as_reachable(
     lab: Lab, put: Place, seen: str
 ) -> None:
     put(lab, "127.0.0.2")
@@ -148,7 +148,7 @@ def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_
     assert "TLS handshake: maintenance mode:" in answer.text
 
 
-def test_machine_is_not_reported_as_unreachable_if_one_of_its_addresses_answers_in_maintenance_mode(lab: Lab) -> None:
+def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintenance_mode(lab: Lab) -> None:
     maintenance(lab, "127.0.0.2")
     answer = asked(lab, HOME, "127.0.0.2", "127.0.0.3")
     assert answer.why is NoAnswer.UNKNOWN_AUTHORITY, "unreachable is only who gives no sign of life anywhere"
@@ -163,7 +163,7 @@ def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual
 
 
 @pytest.mark.thorough
-def test_error_for_a_hanging_server_with_an_unknown_ca_suggests_maintenance_mode_or_another_cluster(
+def test_error_for_an_unknown_ca_names_maintenance_mode_as_a_possible_cause_if_the_server_hangs(
     lab: Lab,
 ) -> None:
     """The server hangs after the handshake, so it is unknown whether it requires a client certificate."""
@@ -182,7 +182,7 @@ def at_home(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda plain, _: refusing(plain, tls))
 
 
-def test_a_client_certificate_of_another_authority_is_denied(lab: Lab) -> None:
+def test_talos_machine_denies_access_to_a_client_certificate_from_another_ca(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     at_home(lab)
     answer = asked(lab)

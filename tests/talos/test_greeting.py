@@ -73,7 +73,7 @@ def test_timeout_wrapper_passes_on_the_result_or_exception_of_a_coroutine_that_f
         asyncio.run(within(60, work(0)))
 
 
-def test_socket_is_non_blocking_and_uses_the_family_of_its_address() -> None:
+def test_socket_is_non_blocking_and_matches_the_ip_version_of_its_address() -> None:
     """The test uses asyncio's debug mode, which rejects blocking sockets.
 
     With a blocking socket, one powered-off machine would delay all other queries.
@@ -97,7 +97,7 @@ def test_http2_authority_is_the_machines_address_and_port() -> None:
     assert asyncio.run(made())._authority == "10.0.0.1:50000"
 
 
-def test_transport_errors_are_not_logged_by_asyncio(caplog: pytest.LogCaptureFixture) -> None:
+def test_talos_clients_event_loop_does_not_log_transport_errors(caplog: pytest.LogCaptureFixture) -> None:
     """By default, asyncio would log a fatal transport error with a traceback."""
     with _runner() as runner:
         runner.get_loop().call_exception_handler({"message": "Fatal error on transport"})

@@ -60,7 +60,7 @@ def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> 
     assert it.getpeercert(binary_form=True) is None
 
 
-def test_full_issuer_of_a_foreign_server_is_reported() -> None:
+def test_error_for_a_server_outside_the_cluster_names_the_full_issuer_of_its_certificate() -> None:
     issuer = name(x509.NameAttribute(ROLE, "Example Inc."), x509.NameAttribute(NAME, "web"))
     found = _judge(certificate(name(), issuer).public_bytes(Encoding.DER), wants=True)
     assert found == (NoAnswer.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
@@ -83,7 +83,7 @@ SERVER = "another TLS server, its certificate was issued by 'O=Example Inc.'"
         ("Example Inc.", "", None, (NoAnswer.FOREIGN, SERVER)),
     ],
 )
-def test_unknown_server_is_classified_by_its_certificate_and_whether_it_asks_for_a_client_certificate(
+def test_tls_handshake_tells_a_machine_in_maintenance_mode_from_a_server_outside_the_cluster(
     issuer: str, name: str, wants: bool | None, found: tuple[NoAnswer, str] | None
 ) -> None:
     pem = Authority(name=issuer).machine(HOME, end=NOW + timedelta(days=1), name=name).crt

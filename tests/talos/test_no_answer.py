@@ -82,7 +82,7 @@ def test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_h
 
 
 @pytest.mark.thorough
-def test_overall_timeout_ends_query_before_per_machine_timeout(lab: Lab) -> None:
+def test_overall_timeout_ends_a_talos_query_even_if_the_per_machine_timeout_is_longer(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda _, over: over.wait() and None)
     lab.machine("cp-2", "127.0.0.2")
     found = lab.client(Limits(handshake=60, machine=60, round=2)).ask(
@@ -232,7 +232,7 @@ def test_etcd_response_with_missing_or_invalid_content_is_classified_as_broken(
 # Several addresses
 
 
-def test_second_address_is_used_when_the_first_is_unreachable(lab: Lab) -> None:
+def test_talos_client_tries_a_machines_second_address_if_the_first_is_unreachable(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.2")
     answer = lab.client().ask([target("cp-1", "127.0.0.1", "127.0.0.2")]).machines["uid-cp-1"]
     assert isinstance(answer, Answer)

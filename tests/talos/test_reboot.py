@@ -64,7 +64,7 @@ def test_force_mode_falls_back_to_power_cycle_before_talos_1_12(
 # Nothing was sent, or the machine refused
 
 
-def test_closed_port_raises_not_connected(lab: Lab) -> None:
+def test_reboot_raises_not_connected_if_the_talos_api_port_is_closed(lab: Lab) -> None:
     with pytest.raises(NotConnected, match=r"127\.0\.0\.1: connect: Connection refused"):
         reboot(lab.client())
 
@@ -139,7 +139,7 @@ def test_reboot_is_not_sent_if_hostname_or_boot_time_changed(
     assert [name for name, _ in machine.seen] == ASKED[:2]
 
 
-def test_failed_hostname_query_raises_not_connected(lab: Lab) -> None:
+def test_reboot_is_not_sent_if_the_query_for_the_machines_hostname_fails(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Hostname"] = GRPCError(Status.UNAVAILABLE, "machined is gone")
     with pytest.raises(NotConnected, match=r"127\.0\.0\.1: Hostname: machined is gone"):

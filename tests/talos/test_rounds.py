@@ -43,7 +43,7 @@ def port(silent: socket.socket) -> int:
         (replace(LONG, machine=0.1), "127.0.0.1: TLS handshake: no complete response within 0."),
     ],
 )
-def test_talos_query_ends_at_the_overall_timeout_or_the_per_machine_timeout(
+def test_talos_query_reports_a_silent_machine_as_unreachable_when_a_timeout_expires(
     limits: Limits, text: str, port: int
 ) -> None:
     tls = ssl.create_default_context()

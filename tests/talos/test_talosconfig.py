@@ -100,7 +100,9 @@ def test_error_for_invalid_yaml_does_not_leak_the_private_key_through_a_chained_
 
 
 @pytest.mark.parametrize("name", ["ca", "crt", "key"])
-def test_ca_crt_and_key_must_be_present_as_base64_pem(name: str, authority: Authority, client: Pair) -> None:
+def test_talosconfig_fails_to_load_if_its_ca_crt_or_key_is_missing_or_not_base64_pem(
+    name: str, authority: Authority, client: Pair
+) -> None:
     absent = f"its context has no `{name}`, expected `ca`, `crt` and `key`"
     assert refused(with_value(authority, client, name, None)) == absent
     damaged = "%" + base64.b64encode(authority.crt).decode()

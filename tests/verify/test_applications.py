@@ -156,7 +156,7 @@ def test_verify_finds_an_argo_cd_applications_files_through_source_sources_or_so
         ("path: lab", [], []),
     ],
 )
-def test_missing_source_path_is_an_error_only_if_the_application_tracks_head_of_this_repository(
+def test_verify_reports_a_missing_source_path_only_if_the_application_deploys_this_repositorys_head(
     source: str, rules: list[str], elsewhere: list[str], tmp_path: Path
 ) -> None:
     more = {

@@ -49,7 +49,7 @@ TEMPLATES: dict[str, tuple[str, str, list[str]]] = {
 
 
 @pytest.mark.parametrize("case", TEMPLATES)
-def test_application_set_generates_applications_with_the_expected_names_folders_and_destinations(
+def test_application_set_template_sets_the_name_folder_and_destination_of_each_application(
     case: str, tmp_path: Path
 ) -> None:
     generator, template, expected = TEMPLATES[case]

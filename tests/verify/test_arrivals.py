@@ -130,7 +130,7 @@ def test_objects_of_unsupported_deployment_tools_give_a_warning_that_they_were_n
 
 
 @pytest.mark.thorough
-def test_verify_since_compares_each_cluster_with_its_own_earlier_manifests_although_they_share_a_base(
+def test_verify_compares_each_cluster_with_its_own_earlier_version_even_if_they_share_a_kustomize_base(
     tmp_path: Path,
 ) -> None:
     """Two clusters patch one base differently, and neither build may be taken for the other's previous version."""

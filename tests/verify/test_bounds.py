@@ -124,7 +124,7 @@ def test_verify_sets_no_memory_limit_on_its_process_while_other_threads_are_runn
         assert resource.getrlimit(resource.RLIMIT_DATA) == before
 
 
-def test_plan_git_command_exits_2_when_it_exceeds_its_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_plan_command_exits_2_if_reading_a_git_commit_exceeds_the_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     def greedy(*_: str) -> None:
         raise MemoryError
 
@@ -156,7 +156,7 @@ def test_verify_exits_with_code_2_if_patches_nest_an_object_too_deeply(
     assert (code, "in each other" in said_) == (2, True)
 
 
-def test_kustomize_base_that_is_included_in_a_million_ways_gives_only_a_few_dozen_findings(tmp_path: Path) -> None:
+def test_verify_gives_at_most_40_duplicate_findings_for_a_base_that_is_included_a_million_times(tmp_path: Path) -> None:
     """Each of 20 levels of kustomizations includes the next in two ways, giving 2**20 paths to the last base."""
     tree = {
         f"{name}{i}/kustomization.yaml": f"resources: [../a{i + 1}, ../b{i + 1}]\n" for i in range(20) for name in "ab"

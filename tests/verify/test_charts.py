@@ -121,7 +121,7 @@ OTHERS = "Error: found in Chart.yaml, but missing in charts/ directory: other"
     ],
     ids=["dependencies", "alone", "applied", "among-others", "no-error-line", "silent"],
 )
-def test_chart_that_fails_to_render_is_an_error_only_if_it_is_deployed_and_no_dependency_is_missing(
+def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_dependency(
     does: str, release: Release | None, rule: str, command: str, said: str, tmp_path: Path
 ) -> None:
     """Missing chart dependencies, or missing values for an undeployed chart, give only a warning.
@@ -169,7 +169,7 @@ def test_if_helm_is_not_available_a_chart_gets_a_warning_with_the_command_to_ren
     assert found.files == {"chart/Chart.yaml"}
 
 
-def test_several_unapplied_charts_are_reported_in_one_finding(tmp_path: Path) -> None:
+def test_one_warning_covers_all_unrendered_helm_charts_that_nothing_deploys(tmp_path: Path) -> None:
     known = Charts([], None, ".")
     (alone,) = known.alone(["a"])
     assert (alone.folder, alone.problems[0].place.path) == ("a", "a/Chart.yaml")

@@ -131,7 +131,7 @@ def test_since_option_verifies_changes_against_the_given_commit(
 
 
 @pytest.mark.thorough
-def test_unchanged_or_unknown_since_commit_is_reported_with_a_hint(
+def test_verify_prints_a_hint_if_the_since_commit_is_unknown_or_identical_to_the_working_tree(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(committed(written(tmp_path, KUSTOMIZED)))

@@ -47,6 +47,8 @@ def test_file_size_limit_also_applies_to_files_read_from_git_commits(
 
 
 @pytest.mark.parametrize(("text", "cause"), [("a:\n\tb: 1\n", "a tab"), ("a:\xa01\nb: 2\n", "U+00A0")])
-def test_yaml_error_names_the_tab_or_non_breaking_space(text: str, cause: str, tmp_path: Path) -> None:
+def test_yaml_syntax_error_caused_by_a_tab_or_non_breaking_space_names_that_character(
+    text: str, cause: str, tmp_path: Path
+) -> None:
     (found,) = report(written(tmp_path, {"a.yaml": text})).findings
     assert (found.rule, cause in found.text) == ("not-yaml", True)

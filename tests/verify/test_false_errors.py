@@ -51,7 +51,7 @@ def test_parent_kustomization_of_flux_decrypted_secrets_has_no_findings(content:
     assert said(written(tmp_path, MACHINES | APP | files)) == set()
 
 
-def test_references_renamed_by_kustomize_name_reference_config_are_not_reported_as_dangling(tmp_path: Path) -> None:
+def test_verify_does_not_report_a_reference_as_dangling_if_a_kustomize_configuration_renames_it(tmp_path: Path) -> None:
     files = {
         "lab/kustomization.yaml": "namePrefix: north-\nconfigurations: [names.yaml]\nresources: [all.yaml]",
         "lab/names.yaml": "nameReference: [{kind: Cluster, fieldSpecs: [{path: spec/clusterName}]}]",
@@ -60,7 +60,7 @@ def test_references_renamed_by_kustomize_name_reference_config_are_not_reported_
 
 
 @pytest.mark.parametrize(("there", "rules"), [(False, ["build"]), (True, ["plaintext-secret"])])
-def test_generator_files_of_root_kustomization_are_resolved_relative_to_it(
+def test_secret_generator_files_are_found_relative_to_a_kustomization_at_the_repository_root(
     there: bool, rules: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     files = {"kustomization.yaml": "secretGenerator: [{name: a, envs: [a.env]}]"}

@@ -146,7 +146,7 @@ def test_git_ignored_files_are_skipped_unless_verified_folder_is_itself_ignored(
     ("limit", "enough", "said"),
     [("MOST", 4, "3 YAML and JSON files"), ("DEEPEST", 3, "2 nested folders")],
 )
-def test_file_count_and_depth_are_allowed_up_to_their_limits(
+def test_listing_files_raises_an_error_only_above_the_file_count_or_folder_depth_limit(
     limit: str, enough: int, said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(files, limit, enough)
@@ -180,5 +180,5 @@ def test_symlinked_folder_cannot_escape_a_tree_without_git(tmp_path: Path) -> No
     assert worktree.text(f"{tmp_path}/tree/link/b.yaml") is None
 
 
-def test_below_function_keeps_only_the_paths_inside_the_given_folder() -> None:
+def test_filtering_paths_by_folder_keeps_only_those_inside_the_folder() -> None:
     assert [below(folder, ["a/x", "ab/x"]) for folder in (".", "a")] == [["a/x", "ab/x"], ["a/x"]]

@@ -207,7 +207,7 @@ spec:
 """
 
 
-def test_build_and_substitution_problems_are_reported_at_their_lines(tmp_path: Path) -> None:
+def test_flux_build_and_variable_substitution_problems_are_reported_with_their_source_location(tmp_path: Path) -> None:
     text = POOL + "spec: {a: '${A:=1}', b: '${B:=2}', c: '${C.D}'}\n"
     (found,) = made(loaded(tmp_path, {"lab/a.yaml": text, "lab/values.yaml": "a: 1\n", "by.yaml": LINES}))
     assert found.objects[0].plain["spec"] == {"a": 1, "b": 3, "c": "${C.D}"}

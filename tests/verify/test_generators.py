@@ -122,7 +122,9 @@ VALUES: dict[str, tuple[str, str, list[str]]] = {
 
 
 @pytest.mark.parametrize("case", VALUES)
-def test_each_generator_yields_the_expected_template_parameters(case: str, tmp_path: Path) -> None:
+def test_each_applicationset_generator_yields_the_same_template_parameters_as_in_argo_cd(
+    case: str, tmp_path: Path
+) -> None:
     generator, name, expected = VALUES[case]
     assert sorted(named(tmp_path, f"{{{generator}}}", name)) == sorted(expected)
 

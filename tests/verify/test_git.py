@@ -52,7 +52,9 @@ def test_shallow_clone_without_merge_base_exits_2_and_suggests_unshallow(
 
 
 @pytest.mark.thorough
-def test_shallow_merge_commit_is_compared_with_its_parent_on_the_base_branch(parted: Path, tmp_path: Path) -> None:
+def test_verify_compares_a_merge_commit_with_the_base_branch_even_in_a_shallow_clone(
+    parted: Path, tmp_path: Path
+) -> None:
     git(parted, "checkout", "-qb", "merged", "main")
     git(parted, "merge", "-q", "-X", "theirs", "-m", "merge", "feature")
     git(tmp_path, "clone", "-q", "--depth", "1", "--branch", "merged", f"file://{parted}", "ci")
@@ -166,7 +168,7 @@ def test_secret_stored_encrypted_in_git_is_not_reported_as_plaintext(stored: byt
 
 
 @pytest.mark.thorough
-def test_since_value_that_is_not_a_commit_exits_2(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_verify_exits_2_if_the_since_option_is_not_a_commit(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("main..feature", "^main", "HEAD:lab", "--all", "@{u}"):
         result = run(parted, monkeypatch, f"--since={name}")
         assert (result.exit_code, "Next: git " in result.stderr) == (2, True), name

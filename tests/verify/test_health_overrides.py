@@ -91,7 +91,7 @@ PATCH = "kubectl -n argocd patch configmap argocd-cm --patch-file overlay/manage
     ],
     ids=["healthy", "waits", "missing", "another-one", "no-config-map"],
 )
-def test_argocd_cm_must_report_machine_deployments_as_healthy(
+def test_verify_reports_an_argocd_cm_that_does_not_always_rate_machine_deployments_as_healthy(
     settings: str, of: str, line: str, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings}, health)

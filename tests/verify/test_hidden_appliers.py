@@ -32,14 +32,14 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
-def test_invalid_manifest_is_an_error_if_a_chart_or_resource_set_could_deploy_it_indirectly(
+def test_invalid_manifest_is_an_error_if_an_application_generated_by_a_helm_chart_might_deploy_it(
     files: dict[str, str], level: str, tmp_path: Path
 ) -> None:
     found = told(written(tmp_path, files | {"lab/all.yaml": CLUSTER, "prod/all.yaml": ON_DELETE}), "strategy")
     assert {each for each, _ in found} == {level}
 
 
-def test_verify_downgrades_an_error_to_a_warning_if_no_rendered_chart_deploys_the_manifest(
+def test_verify_only_warns_about_an_invalid_manifest_that_no_helm_chart_turns_out_to_deploy(
     tmp_path: Path,
 ) -> None:
     (helm := tmp_path / "helm").write_text("#!/bin/sh\n")

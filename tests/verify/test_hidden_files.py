@@ -101,6 +101,6 @@ def test_verify_reports_no_build_error_if_the_folder_being_verified_is_itself_ig
 
 
 @pytest.mark.parametrize("path", ["lab/all.yaml", "lab/templates/all.yaml", "all.yaml"])
-def test_manifests_beside_a_root_level_chart_are_still_validated(path: str, tmp_path: Path) -> None:
+def test_verify_checks_plain_manifests_even_if_the_repository_root_is_a_helm_chart(path: str, tmp_path: Path) -> None:
     files = {"Chart.yaml": "name: x\n", "templates/deep/a.yaml": "a: [", path: SURGING}
     assert said(written(tmp_path, files | SETTINGS)) == {SURGE, ("unread", "warning")}

@@ -40,7 +40,7 @@ def test_last_matching_sourceignore_pattern_decides(
     assert "".join(each.name for each in found.objects) == applied
 
 
-def test_verify_ignores_a_patch_to_a_flux_sources_ignore_field_if_the_source_is_defined_twice(
+def test_patched_ignore_field_of_a_flux_source_excludes_no_files_if_the_source_is_defined_twice(
     tmp_path: Path,
 ) -> None:
     source = repository("flux-system", REPOSITORY)

@@ -71,7 +71,7 @@ END
 
 
 @pytest.mark.thorough
-def test_verify_renders_a_helm_chart_a_second_time_for_comparison_only_if_there_are_uncommitted_changes(
+def test_verify_renders_a_helm_chart_only_once_if_there_are_no_uncommitted_changes(
     tmp_path: Path,
 ) -> None:
     helm = written(tmp_path, {"helm": HELM}) / "helm"

@@ -61,7 +61,7 @@ def test_sync_waves_are_ignored_under_flux(tmp_path: Path) -> None:
     assert ruled(tmp_path, files | {"by.yaml": flux("x", "./lab")}, order) == []
 
 
-def test_sync_order_check_ignores_other_applications_if_the_control_planes_application_has_workers(
+def test_verify_allows_extra_workers_in_a_second_application_if_some_are_applied_with_the_control_plane(
     tmp_path: Path,
 ) -> None:
     """A worker pool in another Application is reported only if the control plane's own Application
@@ -72,14 +72,14 @@ def test_sync_order_check_ignores_other_applications_if_the_control_planes_appli
     assert ruled(tmp_path, files, order) == []
 
 
-def test_verify_checks_the_sync_wave_order_even_if_the_worker_pool_has_no_cluster_name(tmp_path: Path) -> None:
+def test_verify_checks_the_sync_wave_order_of_a_machine_deployment_that_omits_its_cluster_name(tmp_path: Path) -> None:
     text = waves('"-2"', '"1"', '"0"').replace("\n  clusterName: homelab\n", "\n")
     assert [each.object for each in ruled(tmp_path, {"x.yaml": text}, order)] == [
         "TalosControlPlane default/homelab-cp"
     ] * 2
 
 
-def test_verify_reports_one_ordering_problem_if_a_pools_template_is_deployed_only_to_other_clusters(
+def test_verify_reports_a_sync_wave_problem_only_once_if_a_pools_template_goes_to_two_other_clusters(
     tmp_path: Path,
 ) -> None:
     """The pool's TalosConfigTemplate is deployed to two other clusters, but not to the cluster that gets the pool."""

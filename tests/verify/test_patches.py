@@ -111,7 +111,9 @@ def test_merge_patch_gives_the_same_result_as_kustomize(patch: dict[str, Any], r
         ("", True, True, False),
     ],
 )
-def test_merge_into_quoted_value_keeps_it_a_string(style: str, new: Any, value: Any, quoted: bool) -> None:
+def test_number_or_boolean_that_a_merge_patch_writes_over_a_quoted_value_becomes_a_string(
+    style: str, new: Any, value: Any, quoted: bool
+) -> None:
     """As in kustomize, a number merged into a quoted value becomes a string."""
     found = merged(Node("old", HERE, style), Node(new, THERE))
     assert found is not None
@@ -127,7 +129,9 @@ def test_merge_into_quoted_value_keeps_it_a_string(style: str, new: Any, value: 
         (1, {"a": 2}, "the patch has a mapping at line 7, the object has a single value"),
     ],
 )
-def test_merge_patch_fails_if_a_field_has_a_different_type_than_in_the_object(below: Any, patch: Any, why: str) -> None:
+def test_merge_patch_fails_if_it_changes_a_fields_type_such_as_from_a_list_to_a_scalar(
+    below: Any, patch: Any, why: str
+) -> None:
     with pytest.raises(NoFit, match=why):
         merged(written(below, HERE), written(patch, THERE))
     found = merged(Node(None, HERE), written(patch, THERE))
@@ -180,7 +184,9 @@ ITEM = Object(
         ({"name": "x.*-+(b|c)i{1}g"}, True),
     ],
 )
-def test_patch_target_selects_by_kind_name_namespace_and_selectors(target: dict[str, str], meant: bool) -> None:
+def test_kustomize_patch_target_matches_objects_by_kind_name_namespace_labels_and_annotations(
+    target: dict[str, str], meant: bool
+) -> None:
     """A target also matches the name and namespace that an object had before a kustomization changed them."""
     assert selects(written(target, THERE), ITEM) is meant
 

@@ -87,7 +87,7 @@ def test_json_manifests_are_read_and_other_json_files_are_skipped(text: str, tmp
         ("a: 1\na: 2\n", "error"),
     ],
 )
-def test_unrendered_template_that_is_invalid_yaml_is_only_a_warning_unless_a_kustomization_lists_it(
+def test_invalid_yaml_in_a_template_file_is_a_warning_but_an_error_if_a_kustomization_lists_the_file(
     text: str, level: str, tmp_path: Path
 ) -> None:
     """Unrendered Ansible, helmfile or clusterctl templates are tolerated, but kustomize fails if it has to read one."""

@@ -128,7 +128,7 @@ def _placeless(text: str) -> str:
     return " ".join(word for word in text.split() if ".yaml:" not in word)
 
 
-def test_randomly_generated_test_trees_trigger_many_different_verify_rules(tmp_path: Path) -> None:
+def test_randomly_generated_kustomize_repositories_trigger_many_different_verify_rules(tmp_path: Path) -> None:
     """The comparison with real kustomize would prove nothing if the random trees never had findings."""
     folders = [write(machines.tree(seed), tmp_path / str(seed)) for seed in range(60)]
     rules = {each[0] for folder in folders for each in said(folder)}

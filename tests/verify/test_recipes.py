@@ -119,7 +119,7 @@ def test_pre_commit_hook_verifies_the_whole_tree() -> None:
     assert HOOK["always_run"] is True, "also for a commit that only deletes, or only changes secret.env"
 
 
-def test_action_never_imports_python_modules_from_the_checkout() -> None:
+def test_github_action_never_imports_python_modules_from_the_checkout() -> None:
     """The GitHub Action must run `python -P`, because its steps start in the checkout, which may hold a malicious
     `pip.py`.
     """

@@ -49,7 +49,7 @@ def test_dangling_reference_is_reported_at_its_line(tmp_path: Path) -> None:
         ("infrastructureRef: {kind: 'a b', namespace: '-x', name: '-y'}", "kubectl -n NAMESPACE get KIND NAME"),
     ],
 )
-def test_reference_to_kind_absent_from_tree_is_a_warning_with_kubectl_command(
+def test_verify_warns_and_suggests_kubectl_get_if_the_repository_has_no_object_of_a_referenced_kind(
     new: str, command: str, tmp_path: Path
 ) -> None:
     assert INFRASTRUCTURE in CLUSTER

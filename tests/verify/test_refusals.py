@@ -54,7 +54,7 @@ def test_empty_kustomization_namespace_changes_nothing(tmp_path: Path) -> None:
     ],
 )
 @pytest.mark.parametrize("file", [True, False])
-def test_kustomize_replacements_that_target_no_cluster_api_object_give_no_finding(
+def test_verify_ignores_kustomize_replacements_that_change_no_cluster_api_object(
     targets: str, level: str, file: bool, tmp_path: Path
 ) -> None:
     entry = f"source: {{kind: Cluster, fieldPath: metadata.name}}\ntargets: [{targets}]\n"
@@ -72,7 +72,7 @@ def test_kustomize_replacements_that_target_no_cluster_api_object_give_no_findin
         ("by.yaml", "${{EDITOR:-vi}} +10 '{0}/by.yaml'"),
     ],
 )
-def test_build_error_suggests_an_editor_for_an_argo_cd_application_and_kustomize_build_otherwise(
+def test_build_error_suggests_a_command_to_rebuild_the_kustomization_or_to_edit_the_application(
     place: str, command: str, tmp_path: Path
 ) -> None:
     """The suggested command builds the kustomization's folder, not a subfolder of patches.

@@ -178,7 +178,7 @@ FROM = ", postBuild: {substituteFrom: [{kind: ConfigMap, name: v}]}"
         ({"c/n": ", namespace: other"}, None),
     ],
 )
-def test_flux_variables_come_from_the_config_map_whose_folder_is_nearest_to_the_flux_kustomization(
+def test_flux_variables_are_read_from_the_nearest_config_map_if_several_have_the_same_name(
     places: dict[str, str], expected: str | None, tmp_path: Path
 ) -> None:
     files = {f"{at}/v.yaml": CONFIG.format(more, at) for at, more in places.items()}

@@ -106,7 +106,7 @@ def test_verify_reports_an_encrypted_secret_that_argo_cd_or_flux_would_apply_wit
         (f"{OPTIONS} --enable-exec", None),
     ],
 )
-def test_verify_reports_ksops_if_argo_cd_lacks_the_enable_alpha_plugins_or_enable_exec_build_option(
+def test_verify_reports_that_argo_cd_lacks_the_kustomize_build_options_that_ksops_needs(
     options: str, expected: tuple[str, Level, str] | None, tmp_path: Path
 ) -> None:
     """Without `--enable-alpha-plugins --enable-exec`, the ksops Secrets are silently omitted from the build.
@@ -119,6 +119,8 @@ def test_verify_reports_ksops_if_argo_cd_lacks_the_enable_alpha_plugins_or_enabl
     assert {each.next for each in found} <= {command}
 
 
-def test_ksops_generator_without_the_function_annotation_needs_no_kustomize_build_flags(tmp_path: Path) -> None:
+def test_verify_requires_no_kustomize_plugin_flags_if_a_ksops_generator_lacks_the_function_annotation(
+    tmp_path: Path,
+) -> None:
     plain = LISTED["lab/g.yaml"].replace("config.kubernetes.io/function", "note")
     assert ruled(tmp_path, LISTED | {"lab/g.yaml": plain}, build) == []

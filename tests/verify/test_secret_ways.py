@@ -106,6 +106,6 @@ def test_plaintext_secret_is_detected_in_the_files_envs_and_literals_of_a_kustom
     assert len(ruled(tmp_path, files, plaintext)) == secret
 
 
-def test_plaintext_secret_in_base_outside_the_folder_is_found(tmp_path: Path) -> None:
+def test_plaintext_secret_is_found_in_a_kustomize_base_outside_the_verified_folder(tmp_path: Path) -> None:
     written(tmp_path / "base", {"kustomization.yaml": "secretGenerator: [{name: s, files: [key]}]\n", "key": "hunter2"})
     assert len(ruled(tmp_path / "lab", {"kustomization.yaml": "resources: [../base]\n"}, plaintext)) == 1

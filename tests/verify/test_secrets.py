@@ -66,7 +66,7 @@ def encoded(text: str) -> str:
         (secret("a", "geheimnüs", data="data"), FOUND),
     ],
 )
-def test_only_real_secret_values_are_reported_as_plaintext(
+def test_verify_reports_plaintext_secrets_but_not_placeholders_public_keys_or_encrypted_values(
     text: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     assert said(written(tmp_path, KUSTOMIZED | {"s.yaml": text})) == expected

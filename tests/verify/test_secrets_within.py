@@ -36,7 +36,7 @@ stringData:
         ("Opaque", MAP, 1),
     ],
 )
-def test_cluster_resource_set_secret_is_reported_as_plaintext_unless_it_holds_only_harmless_manifests(
+def test_cluster_resource_set_secret_may_be_unencrypted_if_its_manifests_hold_no_secret_values(
     type_: str, held: str, count: int, tmp_path: Path
 ) -> None:
     written = {"s.yaml": f"{SECRET}type: {type_}\nstringData: {{a: {json.dumps(held)}}}\n"}

@@ -147,7 +147,7 @@ def test_adding_a_second_cluster_causes_no_immutable_field_findings_for_the_firs
     assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/clusters/south/kustomization.yaml")
 
 
-def test_verify_infers_two_management_clusters_if_two_top_level_applications_include_different_files(
+def test_same_cluster_is_no_duplicate_if_two_top_level_applications_each_include_their_own_copy(
     tmp_path: Path,
 ) -> None:
     files = {f"clusters/{side}.yaml": CLUSTER for side in SIDES}
@@ -156,7 +156,7 @@ def test_verify_infers_two_management_clusters_if_two_top_level_applications_inc
     assert not twice(written(tmp_path, files))
 
 
-def test_objects_are_not_reported_as_duplicates_if_both_applications_that_apply_them_have_the_same_name(
+def test_objects_of_an_application_that_is_defined_twice_are_not_reported_as_duplicates(
     tmp_path: Path,
 ) -> None:
     files = {"roots/a.yaml": application("lab"), "roots/b.yaml": application("b", "path: apps")}

@@ -175,7 +175,9 @@ def test_verify_checks_max_surge_replica_count_and_references_of_a_community_tal
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1", "v2"])
-def test_unknown_talos_control_plane_api_version_is_malformed(version: str, tmp_path: Path) -> None:
+def test_verify_reports_a_talos_control_plane_with_an_unknown_api_version_as_malformed(
+    version: str, tmp_path: Path
+) -> None:
     text = CLUSTER.replace(
         "cluster.x-k8s.io/v1alpha3\nkind: TalosControlPlane", f"cluster.x-k8s.io/{version}\nkind: TalosControlPlane"
     )

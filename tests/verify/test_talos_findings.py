@@ -16,7 +16,7 @@ KINDS = ("kind: TalosConfigTemplate\nmetadata", "kind: MachineDeployment\nmetada
 @pytest.mark.parametrize(
     ("version", "text"), [("v1.30.1", "must be v1.31 or newer for"), ("v1.37.1", "at most v1.36 is supported by")]
 )
-def test_finding_about_an_unsupported_kubernetes_version_gives_the_file_and_line_of_the_talos_version(
+def test_unsupported_kubernetes_version_error_points_to_the_line_that_sets_the_talos_version(
     version: str, text: str, tmp_path: Path
 ) -> None:
     file = CLUSTER.replace("version: v1.36.1", f"version: {version}")
@@ -58,7 +58,7 @@ def test_invalid_yaml_is_reported_both_inside_a_talos_patch_and_later_in_the_sam
 
 
 @pytest.mark.parametrize("key", ["strategicPatches", "configPatches"])
-def test_patches_field_that_is_not_a_list_is_reported_with_truncated_value(key: str, tmp_path: Path) -> None:
+def test_verify_reports_a_talos_patches_field_that_is_not_a_list(key: str, tmp_path: Path) -> None:
     old = re.search(r"      strategicPatches:\n.*\n.*\n", CLUSTER)
     assert old is not None
     text = CLUSTER.replace(old[0], f"      {key}: 'machine: {{install: {{disk: /dev/disk/by-id/nvme-1}}}}'\n")

@@ -143,7 +143,7 @@ MATCHES = "definitions: [{{selector: {{matchResources: {{{0}}}}}}}]"
         ({"class.yaml": CLASS + PATCH.format(MATCHES.format("infrastructureCluster: true, controlPlane: true"))}, "may change templates"),
     ],
 )  # fmt: skip
-def test_missing_cluster_class_or_one_with_patches_gives_a_warning_that_explains_what_is_not_verified(
+def test_verify_warns_that_it_cannot_fully_check_a_cluster_whose_cluster_class_is_missing_or_has_patches(
     change: dict[str, str], why: str, tmp_path: Path
 ) -> None:
     found = ruled(tmp_path, TREE | change, unread)
@@ -218,7 +218,7 @@ def test_v1beta1_machine_health_check_fields_are_validated(tmp_path: Path) -> No
     assert len(ruled(tmp_path, {"lab.yaml": off}, health_checks)) == 1
 
 
-def test_verify_ignores_a_control_plane_health_check_if_the_cluster_class_lacks_machine_infrastructure(
+def test_verify_skips_a_control_plane_health_check_that_cluster_api_would_not_create(
     tmp_path: Path,
 ) -> None:
     check = f"  controlPlane:\n    healthCheck: {{{SHORT}}}\n"
@@ -232,7 +232,7 @@ def test_verify_ignores_a_control_plane_health_check_if_the_cluster_class_lacks_
     assert ruled(tmp_path, {"class.yaml": alone}, health_checks) == []
 
 
-def test_template_talos_version_must_support_the_clusters_kubernetes_version(tmp_path: Path) -> None:
+def test_verify_reports_a_template_whose_talos_version_does_not_support_the_kubernetes_version(tmp_path: Path) -> None:
     older = changed("lab.yaml", "version: v1.36.1", "version: v1.28.0")
     found = ruled(tmp_path, TREE | older, versions)
     assert [each.object for each in found] == ["Cluster default/lab"] * 2
@@ -293,7 +293,7 @@ def test_verify_reports_a_cluster_class_or_topology_change_that_rolls_out_severa
 
 
 @pytest.mark.thorough
-def test_verify_reports_a_parallel_rollout_for_a_changed_rollout_after_date_but_not_an_unchanged_one(
+def test_verify_treats_a_changed_rollout_after_date_as_the_start_of_a_rollout(
     tmp_path: Path,
 ) -> None:
     """An existing `rollout.after` starts no rollout, and an upgrade concurrency of 1 upgrades one pool at a time."""

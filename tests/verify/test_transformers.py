@@ -77,7 +77,7 @@ def test_generator_fails_on_a_duplicate_object_a_duplicate_key_or_a_merge_withou
         generators.generated("ConfigMap", entry({"name": "x", "literals": ["a=1"], "files": ["dir/a"]}), None)
 
 
-def test_input_files_of_generators_and_ksops_are_listed() -> None:
+def test_file_paths_are_extracted_from_kustomize_generators_and_ksops_manifests() -> None:
     given = entry({"files": ["dir/a", "k=dir/b"], "envs": ["e"], "env": "old"})
     found = [(key, file) for _, key, file in generators.sources(given)]
     assert found == [("a", "dir/a"), ("k", "dir/b"), ("", "e"), ("", "old")]
@@ -187,7 +187,7 @@ def test_merge_patch_changes_a_name_or_kind_only_with_allow_name_change_or_allow
         ("text", "neither an object nor a list"),
     ],
 )
-def test_patch_without_target_must_identify_an_existing_object(patch: Any, why: str) -> None:
+def test_patch_without_a_target_raises_an_error_unless_it_names_an_existing_object(patch: Any, why: str) -> None:
     with pytest.raises(NoFit, match=why):
         transforms.patched([item("Pool", version="g.io/v1"), item("Third")], None, entry(patch))
 
@@ -202,7 +202,7 @@ def test_json_patch_changes_only_the_targeted_objects() -> None:
 
 
 @pytest.mark.parametrize(("target", "labels"), [(None, {"b": 5}), ({"kind": "Pool"}, {"b": "5"})])
-def test_patch_without_a_target_converts_numeric_annotations_to_strings_but_not_numeric_labels(
+def test_kustomize_patch_without_a_target_turns_numbers_into_strings_in_annotations_but_not_in_labels(
     target: Any, labels: Any
 ) -> None:
     patch = entry(

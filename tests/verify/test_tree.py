@@ -85,7 +85,7 @@ def test_verify_assumes_that_every_folder_is_deployed_if_no_application_deploys_
     assert [tree.governed(path) for path in ("lab/more/unlisted.yaml", "samples/s.yaml")] == [True, False]
 
 
-def test_unreferenced_folder_counts_as_not_deployed_in_a_repository_whose_cluster_argo_cd_deploys(
+def test_folder_that_no_argo_cd_application_refers_to_counts_as_not_deployed(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     """The folder that holds the top-level Application still counts as deployed, because it is bootstrapped manually."""
@@ -100,7 +100,7 @@ def test_unreferenced_folder_counts_as_not_deployed_in_a_repository_whose_cluste
     assert [(each.reached, len(each.subjects), len(each.appliers)) for each in parts] == [(True, 2, 6), (False, 4, 6)]
 
 
-def test_kustomization_in_the_top_folder_prevents_loading_an_unlisted_file_in_a_subfolder(
+def test_file_in_a_subfolder_is_not_loaded_if_the_top_level_kustomization_does_not_list_it(
     loaded: Callable[[dict[str, str]], Tree],
 ) -> None:
     tree = loaded({"kustomization.yaml": "resources: [w.yaml]\n", "w.yaml": pool("w"), "x/unlisted.yaml": pool("x")})
@@ -152,7 +152,7 @@ def test_folders_above_lists_parents_up_to_the_top_of_the_tree(path: str, top: s
     assert list(islice(folders_above(path, top), 9)) == folders
 
 
-def test_search_for_an_argo_cd_config_key_finds_it_at_any_depth_in_every_yaml_document_of_a_file() -> None:
+def test_argo_cd_setting_is_found_at_any_depth_in_a_multi_document_yaml_file() -> None:
     text = "configs: {cm: {a: 1}}\n---\n- patch: [{a: 2}]\n- a: {a: 3}\n---\nb: a\n"
     found = [each.plain() for each in settings_of(list(documents(text, "values.yaml")), "a")]
     assert found == [1, 2, {"a": 3}, 3]

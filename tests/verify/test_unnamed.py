@@ -36,7 +36,7 @@ TREES: dict[str, tuple[dict[str, str], dict[str, str]]] = {
 
 
 @pytest.mark.parametrize("case", TREES)
-def test_two_unreferenced_folders_are_treated_as_separate_deployments_if_they_define_the_same_object(
+def test_two_folders_outside_any_gitops_source_are_verified_separately_if_they_define_the_same_object(
     case: str, tmp_path: Path
 ) -> None:
     files, expected = TREES[case]

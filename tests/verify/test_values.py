@@ -18,7 +18,7 @@ VALUES: dict[str, Any] = {
 
 
 @pytest.mark.parametrize("text", VALUES)
-def test_unquoted_scalar_is_parsed_to_the_expected_type_and_value(text: str) -> None:
+def test_unquoted_yaml_scalar_is_parsed_as_null_boolean_number_or_string_depending_on_its_form(text: str) -> None:
     """Dates and base-60 numbers stay strings, as they do in Kubernetes."""
     found = plain_value(text)
     assert (found, type(found)) == (VALUES[text], type(VALUES[text]))

@@ -41,7 +41,7 @@ GENERATED = (
         ),
     ],
 )
-def test_single_edit_to_a_valid_example_repository_gives_the_expected_findings(
+def test_verify_reports_harmful_edits_to_a_valid_repository_but_not_harmless_ones(
     name: str,
     edits: dict[str, tuple[str, str]],
     expected: set[tuple[str, str]],

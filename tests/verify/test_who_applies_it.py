@@ -43,7 +43,7 @@ def test_kustomize_may_not_override_the_namespace_of_cluster_api_objects_or_capi
     ],
     ids=["somebody's", "a-cluster", "of-a-component"],
 )
-def test_verify_warns_about_a_cluster_manifest_that_its_kustomization_omits_unless_it_is_a_component(
+def test_verify_warns_about_a_cluster_manifest_that_the_kustomization_in_its_folder_does_not_list(
     folder: str, item: str, expected: set[tuple[str, str]], tmp_path: Path
 ) -> None:
     files = KUSTOMIZED | {"part/kustomization.yaml": folder, "part/all.yaml": OTHER.format("y"), "part/z.yaml": item}

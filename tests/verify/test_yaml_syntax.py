@@ -65,7 +65,7 @@ def test_line_number_of_a_yaml_value_is_that_of_its_key_or_list_item() -> None:
     assert node.place.line == 11
 
 
-def test_scalar_style_is_kept_through_an_alias() -> None:
+def test_yaml_alias_has_the_same_quoting_style_as_its_anchor() -> None:
     node = one("a: &a 'x'\nb: *a\nc: x\nd: &d |\n  x\ne: *d\nf: &f x\ng: *f\n")
     assert {key: each.style for key, each in node.entries().items()} == {
         **{"a": "'", "b": "'", "c": "", "d": "|", "e": "|", "f": "", "g": ""}
@@ -105,7 +105,7 @@ def test_alias_keys_and_merge_keys_are_resolved(text: str, value: Any) -> None:
         (f"# {'ä' * 9}\nb: \x07\n{'c:' * 9}\n\n\n", 2, "control characters are not allowed (character 7)"),
     ],
 )
-def test_invalid_yaml_is_rejected_with_line_and_reason(text: str, line: int, reason: str) -> None:
+def test_parsing_invalid_yaml_raises_an_error_with_the_line_and_the_reason(text: str, line: int, reason: str) -> None:
     """An unclosed quote or bracket is reported at its opening line, because the parser notices it much later."""
     assert refused(text) == (line, reason)
     assert refused(text, before=10) == (line + 10, reason)
@@ -128,9 +128,7 @@ def test_yaml_aliases_count_with_their_expanded_size_towards_the_total_size_limi
 
 
 @pytest.mark.parametrize(("text", "values"), [("a: 1", 2), ("&x a: 1\nb: *x", 3), ("a: &x [k]\nb: &y k\n*y : 1", 6)])
-def test_limit_on_the_number_of_yaml_values_counts_expanded_aliases_but_not_plain_mapping_keys(
-    text: str, values: int
-) -> None:
+def test_expanded_aliases_count_towards_the_limit_on_the_number_of_yaml_values(text: str, values: int) -> None:
     budget = Budget()
     assert len(list(documents(text, "f", budget=budget))) == 1
     assert budget.left == reading.VALUES - values

@@ -44,7 +44,9 @@ class Check:
 
 
 def _accounts(facts: Facts) -> Iterator[Row]:
-    """Check each ServiceAccount separately, so that a missing one is reported even if permissions cannot be queried."""
+    """Run a separate check for each ServiceAccount, so that a missing one is reported even if RBAC permissions cannot
+    be queried.
+    """
     return (installed.account(facts, name) for name in accounts(facts.site))
 
 

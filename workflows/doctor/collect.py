@@ -164,7 +164,7 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
 def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[tuple[Kind, str, str]]:
     """Yield the kind, namespace and name of each Argo workflow controller's ConfigMap.
 
-    An unreadable or malformed Deployment is skipped, because a `doctor` check reports that error later.
+    A controller is skipped if its Deployment is unreadable or malformed. A `doctor` check reports that later.
     """
     for deployment in () if isinstance(deployments, KubeError) else deployments:
         with suppress(Malformed):
@@ -173,7 +173,7 @@ def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[t
 
 
 def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
-    """Yield the kind, namespace and label selector of each list query."""
+    """Yield the kind, namespace and label selector of each list request that `doctor` sends to the API server."""
     yield DEPLOYMENT, EVERYWHERE, ""
     yield CONFIG_MAP, EVERYWHERE, "app.kubernetes.io/part-of=argocd"  # Argo CD itself requires this label
     if site.max_concurrent_clusters or settings.are_separate(site):
@@ -187,9 +187,9 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
 
 
 def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
-    """Return the kind and name of each Argo Events Sensor and EventSource that `doctor` expects to find in the cluster.
+    """Return the kind and name of each Argo Events Sensor and EventSource that `doctor` looks for in the cluster.
 
-    The list always includes one Sensor and one EventSource with the default name, even if `export` generates neither.
+    The default Sensor and EventSource are always included, even if `export` does not generate them.
     """
     found = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in found]

@@ -60,9 +60,9 @@ def _unknown_workers(site: Site) -> Iterator[str]:
 
 
 def _misspelt_exemptions(site: Site) -> Iterator[str]:
-    """Yield a "did you mean" note for each name under `exempt` that is not a configured worker pool but resembles one.
+    """Yield a "did you mean" note for each name under `exempt` that looks like a typo of a configured worker pool.
 
-    It is no error, because the user's own files may define `workers-b` beside a configured `workers-a`.
+    This is only a note, because the name may belong to a real pool that the user defines outside the config file.
     """
     for cluster in site.clusters:
         known, exempt = [pool.name for pool in cluster.workers], cluster.exempt.machine_deployments

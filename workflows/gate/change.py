@@ -105,10 +105,9 @@ class Change:
 
 
 def _is_polling(now: Situation) -> bool:
-    """Return whether an active run has renewed the Lease recently.
+    """Return whether an active run has renewed the Lease recently, or False if that is unknown.
 
-    Return False if in doubt. `gate close` then revokes the run's permits, which is always safe: a live run grants them
-    again.
+    On False, `gate close` revokes the run's permits. That is always safe, because a live run grants them again.
     """
     renewed = now.watcher.looked_at if now.live and now.watcher and now.watcher.is_run(now.live) else None
     return renewed is not None and now.poll.snapshot.server_time - renewed < DURATION

@@ -46,9 +46,9 @@ class Opening:
 
 
 def for_pool(poll: Poll, name: str) -> Opening:
-    """Return the override for the pool `name`, given as NAME or KIND/NAME.
+    """Return the override that lets the pool `name` (NAME or KIND/NAME) bypass the gate.
 
-    Raises Problem if it is unknown, ambiguous or exempt.
+    Raises Problem if the pool is unknown, ambiguous or already exempt.
     """
     pools = {f"{pool.kind}/{pool.name}": pool for pool in poll.snapshot.pools}
     found = [pool for key, pool in pools.items() if name.lower() in (pool.name, key.lower())]
@@ -88,7 +88,7 @@ def for_machine(poll: Poll, name: str) -> Opening:
 def _refuse_if_exempt(poll: Poll, pool: Pool | None, name: str) -> None:
     """Raise Problem if the pool is exempt from the gate, and so needs no override.
 
-    Cluster snapshots omit exempt MachineDeployments. For those, `pool` is None and `name` is checked.
+    An exempt MachineDeployment is not in the cluster snapshot, so pass None as `pool` and identify it by `name`.
     """
     if pool.exempt if pool else name in exempt_deployments(poll.parameters):
         what, status = pool or f"MachineDeployment {name}", ours("status", poll.snapshot)

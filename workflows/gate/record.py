@@ -43,11 +43,11 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
 def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
     """Return the RolloutPermit as `gate close` writes it: without overrides, and with the `abandoned` permits revoked.
 
-    An override for a single machine becomes a revoked permit. A controller may have just used the override, so a run
-    must still count that machine as being removed.
+    An override for a single machine is kept as a revoked permit. A controller may have just used it, so a run must
+    still count that machine as being removed.
 
-    If `release_sets` is true, also clear `status.currentSets`. While that field is set, the gate rejects any MachineSet
-    for a newer spec of the pool.
+    `release_sets` also clears `status.currentSets`, the field that makes the gate reject MachineSets for a newer pool
+    spec.
     """
     overrides = [each.as_permit for each in gate.overrides]
     single = [each for each in overrides if each.uid and each.kind in (MACHINE, MACHINE_SET)]

@@ -1,4 +1,4 @@
-"""Render the first config file, with a comment on each key."""
+"""Render the config file that the `init` command writes, with a comment on each key."""
 
 import json
 from collections.abc import Sequence

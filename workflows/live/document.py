@@ -44,9 +44,9 @@ class RunStatus(Document):
     replaced: int | None
     """Number of machines replaced during the run; null if not reported."""
     sentence: str
-    """Status message: the result, or why the run has not started."""
+    """The run's status message: its result, or the reason why it has not started."""
     reason: str = ""
-    """The same status message as in `sentence`, but without the suggested commands for pausing the rollout."""
+    """The run's status message, without the suggested commands for pausing the rollout."""
     updated: int = 0
     """Number of machines updated in place during the run."""
     commands: tuple[str, ...] = ()

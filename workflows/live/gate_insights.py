@@ -31,8 +31,8 @@ _SHOWN_ELSEWHERE = ("override", "replacement", "suspended")
 _COMMAND = re.compile(rf"(?:(?:kubectl|talosctl) |{OWN_COMMAND})[^;'\"]+?(?=(?:(?:;|, or )[^'\"]*)?$)")
 """Regex that extracts a suggested kubectl, talosctl or capi-rollout command from a rule's message.
 
-A message may quote an annotation, and that quoted text must never be offered as a command. So a command matches only if
-no quotation mark follows it anywhere in the message.
+It matches only if no quotation mark follows the command. This prevents text inside a quoted annotation from being
+offered as a command.
 """
 
 
@@ -57,8 +57,7 @@ def gate_health(now: Situation) -> Iterator[Insight]:
 def gate_insights(now: Situation, poll: Poll) -> Iterator[Insight]:
     """Yield the `status` notices that show which pools the gate blocks and why, and which machine is removed next.
 
-    If the run that `status` describes covers only the control plane or only the workers, `poll` must cover the same
-    part.
+    `poll` must have the same scope (control plane, workers or both) as the run being shown.
     """
     yield from _overrides(poll)
     if is_gated(poll.snapshot):
@@ -104,8 +103,7 @@ def _of_finding(finding: Finding) -> Insight:
 def _wrong_strategy(poll: Poll, turn: Turn, finding: Finding) -> Iterator[Insight]:
     """Warn that runs skip a pool because its rollout strategy is unsupported.
 
-    The warning is shown only while other pools still have to roll out. After that, `status` reports the unsupported
-    strategy as a preflight failure.
+    Once no other pool is left to roll out, `status` shows a preflight failure instead of this warning.
     """
     if turn.pool in poll.parked:
         impact = "A run rolls out the other pools, then fails. Correct the strategy, or list the pool under `exempt`."

@@ -64,7 +64,7 @@ class ReplacementStatus(Document):
     waiting_for: str
     """Human-readable reason why the machine replacement is not finished.
 
-    A failing health check is given as the reason only while a run is active and evaluating that check.
+    It names a failing health check only while an active run is evaluating that check.
     """
 
 

@@ -65,14 +65,12 @@ class Mode:
     provider: str = ""
     """The `controlPlaneProvider` from the installed WorkflowTemplate.
 
-    Empty if the template could not be read, in which case the provider in the caller's parameters is used (see
-    `applied_to`).
+    Empty if the template could not be read. The caller's own provider setting is then used.
     """
     from_template: bool = False
-    """True if this object's settings, such as `checks`, `canary` and `exempt`, were read from the installed
-    WorkflowTemplate.
+    """True if settings such as `checks`, `canary` and `exempt` were read from the installed WorkflowTemplate.
 
-    If False, the method `applied_to` does not copy these settings into the caller's run parameters.
+    Only then do they override the caller's run parameters.
     """
     canary: str = ""
     exempt: tuple[str, ...] = ()

@@ -91,17 +91,16 @@ class Usual:
 
     @property
     def deleting(self) -> timedelta | None:
-        """The estimated time that deleting one machine takes.
+        """The estimated time to delete one machine: the time per replacement minus a new machine's startup time.
 
-        It is computed as the time from one machine's creation to the next, minus the time that a new machine needs to
-        become Ready. None if either is unknown, or if replacements overlap.
+        None if either time is unknown, or if replacements overlap.
         """
         turn, starting = self.pace.turn, self.pace.starting
         return turn - starting if turn and starting and turn > starting else None
 
 
 Paces = Mapping[tuple[Scope, str], Usual]
-"""(scope, pool name) -> the pool's typical timings."""
+"""The typical machine replacement timings of each pool, keyed by (scope, pool name)."""
 
 
 def paces(snapshot: Snapshot, ledger: LeaseState) -> Paces:
@@ -127,7 +126,7 @@ class Delay(StrEnum):
     SLOW = "slow"
     """The machine takes much longer than the others in its pool did."""
     STALLED = "stalled"
-    """The machine has made no progress for `stuckAfter`."""
+    """The machine has made no progress for the time set by the run parameter `stuckAfter`."""
 
 
 def delay(machine: Machine, poll: Poll, usual: timedelta | None) -> Delay:

@@ -21,11 +21,10 @@ from workflows.live.situation import Situation
 
 
 def replacements_of(now: Situation) -> tuple[Replacement, ...]:
-    """Return the unfinished machine replacements, oldest first.
+    """Return the unfinished machine replacements, oldest first, as inferred from the cluster's state.
 
-    They are inferred from the cluster's state. In two cases, the replacements stored in the RolloutPermit are added.
-    One is that an active run is keeping them up to date; its stored reason for waiting is then shown. The other is that
-    the CLI could not read the configured soak times and checks.
+    Those stored in the RolloutPermit are added if a run is active, or if the CLI could not read the configured soak
+    times and checks. While a run is active, its stored reason for waiting is used.
     """
     found = {each.name: each for each in open_replacements(now.poll)}
     if now.is_supervised or not now.mode.from_template:
@@ -59,7 +58,8 @@ def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
     """Return the kubectl command that marks a machine replacement as finished by deleting its record from the
     RolloutPermit.
 
-    Return no command if the record is not stored there, because the next poll would infer it again.
+    Return no command if the record was only inferred from the Machines. There is then nothing stored to delete, and
+    every poll would infer it again.
     """
     return (commands.close(poll, record.name),) if _as_stored(poll, record) else ()
 
@@ -67,8 +67,7 @@ def close_commands(poll: Poll, record: Replacement) -> tuple[str, ...]:
 def holding_back(poll: Poll, turn: Turn) -> Replacement | None:
     """Return the unfinished machine replacement that blocks the pool's next removal, or None.
 
-    A run stores the reasons why it waits, but they do not always name this replacement. So the CLI has to find it
-    itself.
+    The CLI computes this itself, because the reasons for waiting that a run stores do not always name the replacement.
     """
     removals = (each for each in turn.allowed if each.loss is not Loss.NOTHING)
     return next((record for each in removals for record in holding(poll, turn.pool, each)), None)

@@ -24,9 +24,9 @@ from workflows.terminal.person import SUBMITTED_BY
 STARTING = ("ContainerCreating", "PodInitializing")
 """Pod waiting reasons that are normal for a second or two while a step starts."""
 ESSENTIAL = (*STEPS, CONCLUDE, REPORT)
-"""The names of the Workflow steps that every run depends on.
+"""The names of the Workflow's built-in steps that every run needs.
 
-If one of these steps cannot start its pod, the exit handler probably cannot start its pod either.
+If the pod of such a step cannot start, the exit handler's pod probably cannot start either.
 """
 HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
 """Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""

@@ -75,7 +75,7 @@ def starter(run: RunStatus) -> str:
 def last_word(reason: str) -> str:
     """Return a finished run's status message, cut to 300 characters for display.
 
-    A failed run also suggests commands for pausing the rollout. Those are not shown, because different pools may be
+    The pause commands that a failed run suggested are not included, because they may be out of date: other pools may be
     rolling out by now.
     """
     return printable(reason, 300)

@@ -208,7 +208,10 @@ def foremost(runs: Sequence[Run]) -> Run | None:
 
 
 def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run: Run | None) -> RunState:
-    """Return the active run's stored state, or a fresh state that starts at this poll if there is none."""
+    """Return the run state that the active run stored in the Lease.
+
+    If there is none, return a new state that starts at this poll.
+    """
     renewed = watcher.looked_at if watcher else None
     if run is None or ledger.progress is None or renewed is None or not is_under_way(ledger, run.uid):
         return with_history(RunState(started_at=snapshot.taken_at), ledger)
@@ -218,13 +221,13 @@ def _memory(snapshot: Snapshot, ledger: LeaseState, watcher: Watcher | None, run
 
 
 def _pinned_anew(memory: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Return the run state with each pool's current spec saved as the baseline for detecting later spec changes.
+    """Return the run state with each pool's current spec saved as the baseline for detecting spec changes.
 
-    Unlike a run, the CLI keeps watching after a pool is added or scaled up. A pool's spec is saved only once all its
-    replicas are Ready, so that the added machines may be down until then.
+    This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. The baseline is updated
+    only once all replicas are Ready. Until then, the added machines may be down.
 
-    At the `first` poll, the state may come from a run that covered only some pools. The specs of the other pools are
-    then saved at once, so that they are not mistaken for newly added pools.
+    At the `first` poll, every pool without a baseline gets one at once. Otherwise a pool that the last run did not
+    cover would appear newly added.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory.pinned
@@ -265,8 +268,8 @@ def _with_waits(memory: RunState, ledger: LeaseState, run: Run | None) -> RunSta
 def _with_suspend(memory: RunState, snapshot: Snapshot, run: Run | None) -> RunState:
     """Return the run state, updated to show whether the run's Workflow is currently suspended in Argo.
 
-    If it is, each gated pool gets a `suspended` reason in `waits`. Such reasons that were read from the Lease are
-    always dropped as unreliable: the run writes them with a delay, and not at all while it has no pod.
+    If it is, `waits` gets a `suspended` entry for each gated pool. Any `suspended` entries from the Lease are dropped,
+    because the run updates them late, and not at all while it has no pod.
     """
     pools = snapshot.pools if snapshot.gate and run and run.suspended_in_argo else ()
     wait = Wait("suspended", "the Workflow is suspended in Argo", before="the next machine")

@@ -22,9 +22,9 @@ return {status = "Healthy", message = message}
 """
 """The Argo CD health check (Lua) for MachineDeployments, which always reports Healthy.
 
-Workers are in sync wave -1 and the control plane is in wave 0, which must never wait for them. Argo CD's built-in check
-waits until the MachineDeployment is Running. That deadlocks on a Kubernetes minor upgrade and in a new cluster, where
-the workers wait for the control plane. Reporting a paused MachineDeployment as Suspended would block wave 0 too.
+The control plane (sync wave 0) must never wait for the workers (wave -1). In a new cluster or a Kubernetes minor
+upgrade, the workers wait for the control plane. Argo CD's built-in check would then deadlock, because it waits for the
+phase Running. Reporting a paused MachineDeployment as Suspended would block wave 0 too.
 """
 
 TALOS_CONTROL_PLANE_HEALTH = """\

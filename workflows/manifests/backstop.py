@@ -27,10 +27,10 @@ DAY = 24 * 60 * 60
 
 VERB = "backstop"
 NAMESPACES_PER_STEP = 100
-"""Maximum number of namespaces that one step of the periodic resync CronWorkflow checks.
+"""The maximum number of namespaces that one step of the periodic resync CronWorkflow checks.
 
-A step's list of namespaces must fit into the one environment variable in which Argo passes its inputs. At the same
-time, all steps must finish within ten minutes.
+The number has two constraints. A step's namespaces must fit into the one environment variable that holds its Argo
+inputs, and all steps must finish within ten minutes.
 """
 
 

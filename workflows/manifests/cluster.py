@@ -73,7 +73,10 @@ def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
 
 
 def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = TALOS) -> Manifest:
-    """Return the TalosControlPlane, in sync wave 0. It is applied last, because its change starts the run."""
+    """Return the TalosControlPlane manifest.
+
+    Its sync wave (0) comes after the workers', because changing it starts the run.
+    """
     return manifest(
         _api(adapter.kind),
         adapter.kind.name,
@@ -119,9 +122,10 @@ def _config(generate_type: str, pool: Pool) -> Manifest:
 
 
 def _config_name(pool: Pool) -> str:
-    """Return the TalosConfigTemplate's name, with a content hash.
+    """Return the TalosConfigTemplate's name, which ends in a hash of its content.
 
-    The API version is not hashed, so that switching providers does not replace the machines.
+    The hash omits the API version. Otherwise a switch to another Talos provider would change the name and replace the
+    machines.
     """
     content = json.dumps(_config("worker", pool), sort_keys=True).encode()
     return f"{pool.name}-{hashlib.sha256(content).hexdigest()[:8]}"

@@ -47,9 +47,9 @@ _REWRITTEN = re.compile(r"\{\{|\$\$")
 Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`.
 """
 _TYPO = 0.86
-"""String similarity above which a hook's parameter name is reported as a misspelling of a built-in input.
+"""The string similarity above which a hook's parameter name is reported as a misspelt built-in input.
 
-For example, `prepard` is reported, but `rook_namespace` and `mode` are not.
+The value catches `prepard` (for `prepared`), but allows names such as `rook_namespace` and `mode`.
 """
 
 
@@ -112,7 +112,7 @@ def accepts(function: Callable[..., Any], name: str) -> bool:
 
 
 def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
-    """Return whether each of the function's parameters is required, by name, excluding `**kwargs`."""
+    """Map the name of each of the function's parameters, except `**kwargs`, to whether it is required."""
     parameters = inspect.signature(function).parameters.values()
     return {each.name: each.default is each.empty for each in parameters if each.kind is not each.VAR_KEYWORD}
 

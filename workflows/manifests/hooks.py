@@ -42,9 +42,10 @@ The input is empty in all other phases.
 def templates(site: Site) -> list[Manifest]:
     """Return the Argo templates that run the user's hooks.
 
-    Add them to the WorkflowTemplate only after calling `pinned()` on it, which overrides Argo's `workflowDefaults`.
-    This function imports the user's Python hook files, unless `site` disables importing. Raises SiteError if a hook
-    cannot be imported or used.
+    This imports the user's Python hook files, unless `site` disables that. Raises SiteError if a hook cannot be
+    imported or used.
+
+    Add the templates to the WorkflowTemplate after `pinned()` has overridden Argo's `workflowDefaults` in it.
     """
     loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
     found = []

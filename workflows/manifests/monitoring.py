@@ -1,7 +1,7 @@
 """Optional alerts for the Prometheus Operator, and a dashboard for Grafana's sidecar.
 
-They use metrics from Argo's controller and from kube-state-metrics. The latter reports Leases by default, and Machines
-if it has Cluster API's configuration. A rollout that the gate blocks is detected from API server metrics.
+The metrics come from Argo's controller, the API server (rollouts that the gate blocks) and kube-state-metrics (Leases
+and Machines). kube-state-metrics reports Machines only if it is configured for Cluster API.
 """
 
 import json
@@ -118,8 +118,8 @@ def _needs_attention() -> Manifest:
 def _held(site: Site, cluster: Cluster) -> Manifest:
     """Return the alert that fires when the gate is blocking a rollout and no run is active.
 
-    A blocked controller retries at least every 17 minutes, so its requests keep being rejected. A single rejection
-    never fires the alert, because `for` is longer than the query's time range.
+    The alert detects repeated rejections by the admission policy: a blocked controller retries at least every 17
+    minutes. A single rejection never fires it, because `for` is longer than the query's time range.
     """
     namespace, name = cluster.namespace, cluster.name
     rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'

@@ -35,11 +35,10 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
-    """Yield the RBAC rules that allow listing a cluster's bootstrap and infrastructure templates. Every precondition
-    needs them.
+    """Yield the RBAC rules for listing a cluster's bootstrap and infrastructure templates, which all preconditions
+    need.
 
-    If this tool does not support the control plane's kind, the bootstrap rule names KubeadmConfigTemplates, because the
-    workers may still use kubeadm.
+    For a control-plane kind that this tool does not support, the workers are assumed to use KubeadmConfigTemplates.
     """
     adapter = site.adapter_of(cluster)
     yield Rule(BOOTSTRAP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST)

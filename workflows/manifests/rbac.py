@@ -37,9 +37,9 @@ RUN_ROLE = "capi-rollout-run"
 """The Role with the permissions that every step needs in the runs' namespace."""
 
 CLUSTERS_PER_ROLE = 500
-"""Maximum clusters per Role, which bounds its size.
+"""The maximum number of clusters that one Role covers.
 
-A Role names each cluster's Lease once and its RolloutPermit twice.
+A Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster.
 """
 
 _API = "rbac.authorization.k8s.io"

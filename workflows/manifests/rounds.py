@@ -74,8 +74,8 @@ def _machine(site: Site, found: list[str]) -> Steps:
     def hooks(phase: Phase, after: Stage) -> None:
         """Add the Argo step that runs the hooks of `phase`, such as `beforeMachine`.
 
-        The hooks get their arguments from the output of the preceding step, which `after` names. If that step did not
-        run, they get them from the enclosing template's input parameters.
+        `after` names the preceding step, whose output holds the hooks' arguments. If that step was skipped, the
+        arguments come from the enclosing template's inputs.
         """
         call = output_of(after, phase.template)
         if phase in _BEFORE:

@@ -32,8 +32,8 @@ from workflows.site import Site
 AGAIN, DECISION = "again", "decision"
 """Names of an input and an output of the Argo templates that roll out the control plane or the workers.
 
-The input `again` is true if the template is restarting after the run has waited, such as for an approval. The output
-`decision` has the value `roll` if the rollout should go on, and another value if the run has nothing more to do.
+The input `again` is true if the template is restarting after a wait, such as for an approval. The output `decision`
+tells the Workflow whether to continue the rollout: the value `roll` means yes.
 """
 
 
@@ -138,8 +138,8 @@ def waiting(site: Site) -> Steps:
 
     It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.
 
-    If the approval is no longer needed, the pod ends the Suspend step. Pods may not modify the Workflow, so it does
-    this by setting a global output parameter that makes the Suspend step's `duration` zero.
+    If the approval is no longer needed, the pod sets a global output that changes the Suspend step's `duration` to
+    zero. It cannot resume that step directly, because pods may not modify the Workflow.
     """
     released = output(RELEASED, "")
     released.global_name = RELEASED

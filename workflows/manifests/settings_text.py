@@ -27,10 +27,8 @@ class _Verbatim(str):
 def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
     """Return the run parameters of all clusters as YAML.
 
-    `values` maps each cluster's NAMESPACE/NAME to its parameters. The key "" holds the defaults.
-
-    `same_soak` names the clusters that use the global soak time. That time is written once, with a YAML anchor, and the
-    other clusters refer to it.
+    `values` maps each cluster's NAMESPACE/NAME to its parameters. The key "" holds the defaults. The clusters in
+    `same_soak` use the global soak time, which is written once and shared through a YAML anchor.
     """
     document = {
         cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}

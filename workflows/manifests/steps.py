@@ -212,8 +212,8 @@ def stored_timeline() -> Artifact:
 def _inputs(site: Site) -> list[Parameter]:
     """Return the input parameters of a step's Argo template.
 
-    The template sets every value itself, and does not rely on a calling step to pass it. The step therefore behaves
-    safely even if a user submits it directly as the Workflow's entrypoint.
+    Every parameter has its value set in the template, not by a calling step. This keeps the step safe if a user submits
+    it directly as the Workflow's entrypoint.
     """
     asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
     values = asked | OWN

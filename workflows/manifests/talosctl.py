@@ -1,9 +1,9 @@
 """Provide the steps with `talosctl` from its official image, which has no shell and no `cp`.
 
-A sidecar copies the program to a shared volume and exits. The step runs it from there and captures its output, which
-may contain secrets.
+A sidecar copies the program to a shared volume and exits. The step runs the copy and captures the output, which may
+contain secrets.
 
-An init container is not used: if the image could not be pulled, the step would never start and could not report that.
+With an init container, a failed image pull would keep the step from starting and from reporting the failure.
 """
 
 from guards.parameters import SCOPES

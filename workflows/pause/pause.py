@@ -24,7 +24,10 @@ from workflows.live.edit import edit
 from workflows.terminal.person import whoami
 
 FIELD_MANAGER = "capi-rollout"
-"""The CLI's field manager name, which the API server derives from its User-Agent. Flux leaves its fields alone."""
+"""The CLI's field manager name, which the API server derives from the User-Agent.
+
+Flux does not revert fields that this manager owns.
+"""
 OURS = "capi-rollout brake by "
 """Prefix of the value that the `brake` command writes to Cluster API's paused annotation.
 
@@ -94,9 +97,9 @@ def pull(
 
 
 def _updating(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:
-    """Return the pools' Machines that are updating in place, which a pool's pause does not stop.
+    """Return the pools' Machines that are being updated in place. Pausing a pool does not stop these updates.
 
-    They are relisted, because an update may have started after the poll.
+    The Machines are listed again, because an update may have started since the last poll.
     """
     if not (members := {machine.name for pool in pools for machine in snapshot.machines_in(pool)}):
         return []

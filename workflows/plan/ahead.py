@@ -86,9 +86,8 @@ def look_ahead(
 ) -> Ahead:
     """Poll the cluster, and predict what preflight would decide for a run with `parameters`.
 
-    `reader` polls the cluster, and must be set up to read all pools. `files` optionally holds the changes in some Git
-    commits, which the prediction treats as already applied. `deadline` is the run's time limit if the installed
-    WorkflowTemplate sets none. Raises KubeError or Unreadable.
+    `reader` must be set up to read all pools. The Git changes in `files`, if given, are treated as already applied.
+    `deadline` is the run's time limit if the installed WorkflowTemplate sets none. Raises KubeError or Unreadable.
     """
     now = reader.poll()
     snapshot, of_runs = now.poll.snapshot, now.mode.applied_to(parameters)

@@ -20,8 +20,8 @@ from workflows.plan.ahead import Ahead
 def canary_insights(canary: str, counts: Mapping[Pool, int], holds: Callable[[Pool, Pool], bool]) -> Iterator[Insight]:
     """Yield the notes that `plan` prints about the total soak time and about where the run stops for approval.
 
-    `counts` gives the number of machines to replace in each pool, in rollout order. A pool can require an approval
-    after its first machine. `holds(a, b)` returns whether that approval for pool `a` also delays pool `b`.
+    `counts` gives the number of machines to replace in each pool, in rollout order. `holds(a, b)` returns whether pool
+    `b` must wait for the approval that pool `a` requires after its first machine.
     """
     settings = {pool: of_pool(canary, pool.scope, pool.name) for pool in counts}
     rolling = {pool: count for pool, count in counts.items() if count}

@@ -87,8 +87,8 @@ def _why(after: Tree, before: Tree, item: Object, old: Object) -> Iterator[str]:
 def is_comparable(item: Object, old: Object) -> bool:
     """Return whether the old and new manifests of a control plane can be compared field by field.
 
-    The control plane's kind must be supported. Both manifests must also have the same API version, except for providers
-    whose adapter detects outdated machines itself (`compares_origins`), as the Talos adapters do.
+    This needs a provider adapter for its kind, and the same API version in both manifests. Adapters with
+    `compares_origins`, such as those for Talos, also accept different versions.
     """
     return item.adapter is not None and (item.adapter.compares_origins or item.version == old.version)
 

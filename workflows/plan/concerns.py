@@ -30,7 +30,9 @@ from workflows.plan.preconditions import precondition_insights
 from workflows.plan.versions import delayed_workers
 
 SOON = timedelta(days=1)
-"""The assumed maximum duration of a rollout that has no estimate."""
+"""The rollout duration that `plan` assumes, if it has no estimate, when it checks whether the user's client certificate
+expires too soon.
+"""
 _JUDGED_LIVE = ("minor-skip", "downgrade", "version-skew")
 """The version rules that `plan` decides from the live cluster, when it can, rather than by comparing commits.
 

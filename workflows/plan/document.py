@@ -182,10 +182,9 @@ def of_files(files: Files) -> Commits:
 
 
 def _held_scopes(place: Place, files: Files) -> list[Scope]:
-    """Return which parts of this cluster (control plane or workers) the commits change in a way that needs a permit.
+    """Return the affected part of the cluster (control plane or workers) for each planned change that needs a permit.
 
-    The list has one entry for each such change. Rollouts and control-plane scale-downs need a permit. Deleting a whole
-    pool does not.
+    Rollouts and control-plane scale-downs need a permit. Deleting a whole pool does not.
     """
     shrunk = (each for each in files.removed.get(place, ()) if each.remaining and each.scope is Scope.CONTROL_PLANE)
     pools: list[Pool | Removal] = [*(each.pool for each in files.rolled.get(place, ())), *shrunk]

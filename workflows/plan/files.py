@@ -156,10 +156,10 @@ def _compared(after: Tree, before: Tree, commits: str) -> Files:
 
 
 def _postponed(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
-    """Return the changed MachineDeployments that a run rejects only after it has rolled out the other changed pools.
+    """Return the changed MachineDeployments whose rollout strategy is unsupported, if another changed pool can roll
+    out.
 
-    In enforce mode, this happens to MachineDeployments whose rollout strategy is unsupported. Empty if there is no
-    other changed pool to roll out.
+    In enforce mode, a run rolls out the other pools first, and only then rejects these.
     """
     ours = [each.pool for each in changes if pool_key(each.pool.scope, each.pool.name) not in exempt]
     wrong = [pool.name for pool in ours if pool.scope is Scope.WORKERS and any(strategy_of(pool))]

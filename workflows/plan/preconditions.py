@@ -34,9 +34,8 @@ _LOCAL = (Probe.REFERENCES, Probe.HOSTS)
 def probed(cluster: ManagementCluster, parameters: Parameters, snapshot: Snapshot, *, applied: bool) -> Snapshot:
     """Evaluate the preconditions, and return the snapshot with their results.
 
-    Preconditions that need only the management cluster or a local talosctl are evaluated even if they are not enabled.
-    Secrets named in `parameters` are read only if `applied` is True, which means that the parameters come from the
-    installed WorkflowTemplate.
+    This includes disabled preconditions, if they need only the management cluster or a local talosctl. `applied` means
+    that `parameters` come from the installed WorkflowTemplate. Without it, no Secret that they name is read.
     """
     secrets = secrets_in(cluster, parameters.workflow_namespace) if applied else _not_applied
     probes = dict.fromkeys((*_LOCAL, *_with_talosctl(), *parse_probes(parameters.preconditions)))

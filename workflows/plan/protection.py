@@ -34,10 +34,10 @@ def of_trees(after: Tree, before: Tree, removals: Mapping[Place, list[Removal]])
 
 
 def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterable[Insight]) -> tuple[Insight, ...]:
-    """Check against the live RolloutPermit which pool deletions and scale-downs `protect: true` would reject.
+    """Return `plan`'s notices, with its predictions about `protect: true` redone against the live cluster.
 
-    `written` holds the notices that `plan` computed from git alone. Return those notices, with the live results in
-    place of their `protect` errors. If the live RolloutPermit was not read, return them unchanged.
+    `protect: true` rejects certain pool deletions and scale-downs. `written` holds the notices computed from git alone.
+    They are returned unchanged if the live RolloutPermit was not read.
     """
     if not (permit := dict(gate_of(snapshot).stored)):
         return tuple(written)
@@ -47,12 +47,10 @@ def of_snapshot(snapshot: Snapshot, removals: Iterable[Removal], written: Iterab
 
 
 def _live(snapshot: Snapshot, removal: Removal) -> Removal | None:
-    """Return `removal` with the name and machine count of the live pool that the commit would delete or scale down.
+    """Add the live pool's name and machine count to a planned pool deletion or scale-down (`removal`).
 
-    Return None if an operator has allowed the change with `gate open`, or if there is no such pool.
-
-    A ClusterClass can give its pools any name, so such a pool may exist although it is not found. In that case, return
-    `removal` unchanged.
+    Return None if the pool does not exist, or if an operator has allowed the change with `gate open`. A ClusterClass
+    pool that is not found may exist under another name, so its `removal` is returned unchanged.
     """
     pool = next((each for each in snapshot.pools if _is_about(removal, each)), None)
     if pool is None:

@@ -49,10 +49,9 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
 
 
 def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
-    """Yield each pool whose manifest was deployed before the commits but no longer is, so that its machines may be
-    deleted.
+    """Yield each pool whose manifest the commits stop deploying, which may delete its machines.
 
-    If a Cluster's manifest is dropped, its pools are yielded last. Deleting a Cluster deletes all its pools, even those
+    The pools of a Cluster that is no longer deployed come last. Deleting a Cluster deletes all its pools, even those
     that are exempt from pruning.
     """
     for applier, item, by in sorted(pruned.dropped(after, before), key=lambda each: each[1].is_a(CLUSTER)):

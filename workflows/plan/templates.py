@@ -70,9 +70,9 @@ def _used_templates(tree: Tree, applied: Applied) -> dict[str, _Used]:
 
 
 def _predecessors(reference: Reference, previous: Mapping[str, _Used], current: Mapping[str, Reference]) -> list[_Used]:
-    """Return the previous templates whose place `reference` may have taken.
+    """Return the templates of the earlier commit that the template `reference` may have replaced.
 
-    A bootstrap template does not replace an infrastructure template, and the two may be kept in different repositories.
+    Bootstrap and infrastructure templates are matched separately, because they may be kept in different repositories.
     """
     if str(reference) in previous:
         return [previous[str(reference)]]
@@ -96,14 +96,10 @@ def _owners(tree: Tree, applier: Applier, reference: Reference) -> list[Applier]
 
 
 def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: list[list[Applier]]) -> bool:
-    """Return whether a template that the repository lacks is certainly missing, and not just deployed from somewhere
-    else.
+    """Return whether a template that the repository lacks is certainly missing, rather than deployed from elsewhere.
 
-    That is certain only if the pool's templates are normally kept in this repository, and every source that deploys
-    them could be read.
-
-    `replaced` lists, for each template that the pool may have used before, the Applications or Kustomizations that
-    deployed it.
+    This requires that the pool's templates are normally kept in this repository, and that all their sources were read.
+    `replaced` holds the Applications or Kustomizations that deployed the pool's earlier templates.
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]

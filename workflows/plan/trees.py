@@ -17,10 +17,10 @@ from workflows.verify.tree import Tree, load
 
 @contextmanager
 def two_trees(folder: str, commits: str, helm: str | None = None) -> Iterator[tuple[Tree, Tree]]:
-    """Yield the trees (after, before) for a git range.
+    """Yield the repository's manifests after and before the git range `commits`.
 
-    `A..B` compares B, by default HEAD, with its merge base with A. `A` compares the working tree with A. Raises
-    NoCommit, BadSettings or TooMany.
+    `A..B` compares B (by default HEAD) with the merge base of A and B. `A` alone compares the working tree with A.
+    Raises NoCommit, BadSettings or TooMany.
     """
     repository = Repository(folder)
     try:

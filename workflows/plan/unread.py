@@ -59,8 +59,9 @@ def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Plac
 
 
 def unapplied(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
-    """Yield a warning for each changed Cluster or pool manifest that no GitOps source in the repository applies,
-    because a person may apply it by hand.
+    """Yield a warning for each changed Cluster or pool manifest that no GitOps source in the repository applies.
+
+    Such a change can still replace machines if a person applies it by hand.
     """
     for (applier, item), (_, old) in both(after.of(reached=False), before):
         is_real = has_machines(item) and PLACEHOLDER not in item.name

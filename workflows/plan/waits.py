@@ -70,8 +70,8 @@ def _checks(parameters: Parameters, pool: Pool) -> list[Check]:
 def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]:
     """Yield a `plan` notice on whether the longest maintenance window leaves enough time to replace a machine.
 
-    Without a cluster, `plan` cannot know how long a replacement takes. So the notice is an error only if fixed delays,
-    such as a health check's `stableFor`, use up the whole window.
+    It is an error only if fixed delays, such as a health check's `stableFor`, fill the whole window. The duration of
+    the replacement itself is unknown without a cluster.
     """
     if not parameters.windows:
         return
@@ -103,8 +103,8 @@ def _windows(parameters: Parameters, pools: Sequence[Pool]) -> Iterator[Insight]
 def _overhead(parameters: Parameters, pool: Pool) -> timedelta:
     """Return the time that a maintenance window must allow in addition to the machine's replacement itself.
 
-    This is the time that health checks must keep passing, plus a grace period. The grace period is needed because a
-    removal can still take effect shortly after its permit is revoked.
+    This is the health checks' longest `stableFor` period plus a margin. The margin covers a removal that still takes
+    effect shortly after its permit is revoked.
     """
     stable_for = timedelta(seconds=max((each.stable_seconds for each in _checks(parameters, pool)), default=0))
     return GRACE + (stable_for and stable_for + RESUMING)

@@ -106,9 +106,8 @@ class Blueprint(Part):
     """
 
     def with_values(self, values: Mapping[str, str]) -> "Blueprint":
-        """Return a copy of this cluster description with the run parameters `values` applied.
-
-        They set the mode, the worker order, the exempt pools and other settings.
+        """Return a copy of this cluster description with the given run parameters, such as `enforce` or `exempt`,
+        applied.
         """
         order = [apart(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
         update: dict[str, Any] = {"parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)}}

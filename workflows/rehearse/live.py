@@ -22,10 +22,9 @@ from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
 
 TELLING = timedelta(minutes=3)
-"""The shortest measured time for deleting a control-plane machine that `rehearse` trusts.
+"""`rehearse` ignores a measured deletion time of control-plane machines that is shorter than this.
 
-A shorter time is treated as unknown. The measurement can be too low, because the control plane deletes the next machine
-before the new one is Ready.
+Such a time is probably too low, because the provider starts deleting the next machine before the new one is Ready.
 """
 
 

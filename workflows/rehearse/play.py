@@ -24,7 +24,10 @@ from workflows.rehearse.slots import Film
 from workflows.yamls.hints import did_you_mean
 
 RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
-"""The simulated Workflow's identity. A run that remediates or grants permits needs one to hold the Lease."""
+"""The simulated Workflow's name, namespace and UID.
+
+A run needs them to hold the Lease, which it must do to remediate or grant permits.
+"""
 NODE = "management-1"
 APPROVED_AFTER = timedelta(minutes=5)
 

@@ -50,10 +50,7 @@ class Rehearsal(_Model):
     decision: str
     sentence: str
     reason: str = ""
-    """The simulated run's final status message, without the suggested commands for pausing the rollout.
-
-    The field `sentence` has the full message.
-    """
+    """The simulated run's final status message, without the suggested commands for pausing the rollout."""
     commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout."""
     simulated_seconds: int

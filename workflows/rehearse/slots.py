@@ -33,10 +33,7 @@ class Slot:
     since: float = 0.0
     """The time when the server last went into or out of service."""
     before: float = 0.0
-    """The server's total downtime in seconds, counted up to the time in `since`.
-
-    An outage that is still going on is not included.
-    """
+    """The server's total downtime in seconds, excluding an outage that is still going on."""
 
     def down(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""

@@ -1,4 +1,7 @@
-"""The report's timeline as SVG: one row per replica, with the steps above and events as numbered pins."""
+"""Draw the report's timeline as SVG.
+
+It has a row for the Workflow's steps, a row for each replica, and a numbered marker for each event.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -12,12 +12,11 @@ from workflows.report.record import Replacement
 
 
 def replacements(past: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
-    """Return the run's machine replacements, in the order of its event log.
+    """Return the run's machine replacements, in the order of its event log. Those inherited from an earlier run and
+    missing from the log come last.
 
-    Replacements that an earlier run began, and that are not in this log, come last.
-
-    If the log shows no end for a replacement, it is marked as unfinished (`left_open`) only with further evidence:
-    either the RolloutPermit still lists it, or the run failed and its log is complete.
+    A replacement whose end was not logged is marked as unfinished if the RolloutPermit still lists it. It is also
+    marked if the run failed and its log has no gaps.
     """
     found = _of_events(each for each in past.events if isinstance(each, ReplacementChanged))
     still_open = {each.name: each for each in stored.replacements if each.departed_at and each.opened_at <= ended}

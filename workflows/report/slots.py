@@ -25,9 +25,9 @@ class _Place:
     pool: str | None
     changes: list[Change] = field(default_factory=list)
     lost_at: datetime | None = None
-    """The time from which this replica's state is unknown, because the run's event log overflowed and dropped events.
+    """The time at which the run's event log overflowed, which left this replica's state unknown.
 
-    None if no events were dropped, or once a later event shows the state again.
+    None if no events were dropped, or if a later event shows the state again.
     """
 
     def turn(self, at: datetime, state: State, machine: str, waits_for: str = "") -> None:
@@ -48,9 +48,8 @@ class _Place:
         return self.changes[-1][2]
 
     def takes(self, event: MachineChanged) -> bool:
-        """Return whether the new machine in `event` could be the replacement for this slot's removed machine.
-
-        A slot is one replica of a pool, which an old machine and then its replacement occupy.
+        """Return whether the new machine in `event` could be the replacement for the removed machine that this object
+        tracks.
         """
         if self.state not in EMPTY or self.scope not in (event.scope, "cluster") or self.pool not in (None, event.pool):
             return False

@@ -1,7 +1,7 @@
 """Offline detection of configuration mistakes that would keep a health check from ever passing.
 
-Such a mistake is costly, because a run waits for a failing check without a timeout. Only what is certainly wrong is
-reported, so an unknown resource kind is accepted.
+A run would wait forever for such a check. Only definite mistakes are reported: an unknown resource kind, for example,
+may be valid.
 """
 
 import operator
@@ -44,8 +44,8 @@ _CLUSTER_SCOPED = {
 }
 """Well-known cluster-scoped resources, as space-separated names by API group.
 
-A group without a dot in its name, such as the core group, is always built into Kubernetes. For those groups the lists
-are complete, so a health check on an unlisted resource can be reported as a mistake.
+The lists must be complete for Kubernetes' own groups without a dot, such as the core group. A health check on an
+unknown resource of such a group is reported as a mistake.
 """
 
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"

@@ -177,8 +177,10 @@ class HealthCheck(Part):
     prometheus: Prometheus | None = None
     """A Prometheus query. Set this or `objects`."""
     skip_for_repair: bool = False
-    """Let a broken machine be replaced although this check fails, if the check passed until that machine failed and
-    all other machines are available."""
+    """Let a broken machine be replaced even if this check fails.
+
+    The check must have passed until that machine broke, and all other machines must be available.
+    """
 
     @model_validator(mode="after")
     def _has_one_source(self) -> "HealthCheck":

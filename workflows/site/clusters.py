@@ -212,7 +212,7 @@ class Exempt(Part):
     machine_deployments: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
     """Names of the MachineDeployments that roll out without permits.
 
-    Runs ignore their machines, which do not count against the budget either.
+    Runs ignore their machines and do not count them against the unavailability budget.
     """
 
     @property

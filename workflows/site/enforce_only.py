@@ -10,7 +10,7 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
 KEYS = ("protect", "soak", "approval", "checks", "hooks", "max_concurrent_clusters")
-"""The attributes, at the top, cluster or pool level, that require enforce mode."""
+"""The config file keys (in snake case) that may be set only in enforce mode, at the top, cluster or pool level."""
 _Location = tuple[str | int, ...]
 
 

@@ -29,7 +29,7 @@ HEADER = "| Key | Type | Default | Description |\n|---|---|---|---|"
 
 
 def config_reference() -> str:
-    """Return the reference page: one table for each mapping of the file."""
+    """Return the config file's reference page in Markdown, with one table of keys for each section."""
     root = json.loads(schema())
     paths: dict[str, str] = {}
     _locate(root, "", root["$defs"], paths)

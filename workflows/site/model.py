@@ -409,11 +409,11 @@ class Site(Part):
 
     @property
     def waits(self) -> bool:
-        """Whether the config lets a run wait on purpose, for example for an approval.
+        """Whether the config lets a run wait on purpose.
 
-        A run can also wait for a maintenance window, soak time, health check, precondition, hook or
-        `maxConcurrentClusters`. Argo's own deadline would count all this waiting time. So if this is True, the steps
-        enforce the config key `argo.deadline` themselves.
+        A run can wait for an approval, maintenance window, soak time, health check, precondition, hook or
+        `maxConcurrentClusters`. If it can, the steps enforce `argo.deadline` instead of Argo, because Argo would count
+        the waiting time too.
         """
         return (
             bool(self.max_concurrent_clusters)

@@ -29,8 +29,8 @@ class PatchSource:
 class PatchSources:
     """All Talos patches of the config file, as the user wrote them.
 
-    They take no part in equality comparisons, so two loaded configs (`Site` objects) can be equal even if their patches
-    are written differently.
+    These are ignored when two `Site` objects are compared, so that writing the same patch differently does not make the
+    configs unequal.
     """
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)

@@ -3,9 +3,8 @@
 In a patch written as a YAML mapping, `off`, `010` and `1.10` become `false`, `8` and `1.1`. Talos itself would keep the
 original spelling in a text field.
 
-`export` cannot simply keep that spelling too: the patches of existing pools would change, which replaces their
-machines. Nor can it always compare with its earlier output to detect that. So the user has to choose which value is
-meant.
+The user must choose which value is meant. If `export` kept the spelling, it would change the patches of existing pools
+and so replace their machines. It cannot always detect such a change from its earlier output.
 """
 
 import re

@@ -81,8 +81,8 @@ def _is_wait(insight: Insight, poll: Poll) -> bool:
 def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
     """Return the notices that the `explain` command shows while the gate blocks the rollout.
 
-    Empty if no notice about the gate suggests a command. Otherwise a notice with commands comes first, because its text
-    refers to those commands by number.
+    The first notice is one that suggests commands, because its text refers to them by number. The list is empty if
+    there is no such notice.
     """
     actionable = (each for each in of_gate(now) if each.commands)
     first = min(actionable, key=lambda each: (each.rule != "override", each.level is Level.INFO), default=None)
@@ -96,10 +96,10 @@ def _at_the_gate(now: Situation, reason: Insight | None) -> list[Insight]:
 
 
 def _waited_for(now: Situation) -> Scope | None:
-    """Return which rollout `explain` describes: the control plane's or the workers'. None if both are finished.
+    """Return the unfinished rollout that `explain` describes: the control plane's or the workers'. None if both are
+    finished.
 
-    If both are unfinished, choose the one that a run is monitoring. If that does not decide it, choose the control
-    plane's.
+    Prefer the one that a run is monitoring, and then the control plane's.
     """
     scopes = [scope for scope in now.poll.scopes_with_pools if unfinished(now.poll.snapshot, (scope,))]
     return max(scopes, key=lambda scope: _is_watched(now, scope), default=None)

@@ -1,4 +1,4 @@
-"""Listing and stopping the runs of one cluster. Argo keeps them for a week."""
+"""List and stop the runs of one cluster. Argo keeps a finished run's Workflow for a week."""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -66,14 +66,11 @@ def remembered(ledger: LeaseState, name: str = "") -> str:
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
-    A run that is waiting for the cluster's mutex is terminated instead, because Argo would stop it only after it got
-    the mutex.
+    A run that waits for the cluster's mutex is terminated instead, because Argo would stop it only after it got the
+    mutex. So is a run whose step pod (not a hook pod) cannot start: its report pod would not start either, and it would
+    hold the mutex for days.
 
-    A run whose step pod (not a hook pod) cannot start is terminated too. Its report pod would not start either, so the
-    run would hold the mutex for days.
-
-    The Workflow's `spec.suspend` is also removed, because Argo ignores a shutdown while it is set. This does not resume
-    any Suspend node.
+    Also remove `spec.suspend`, which would make Argo ignore the shutdown. This does not resume any Suspend node.
     """
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}

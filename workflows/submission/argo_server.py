@@ -1,7 +1,8 @@
-"""Argo Server as a backend of `submit` and `wait`, through Hera's WorkflowsService.
+"""Submit and wait for runs through Argo Server, using Hera's WorkflowsService.
 
-Hera builds the requests, and this module sends them and reads the responses. Hera itself sets no timeout and follows
-redirects, which can repeat a create. It also rejects a response that its models do not match, even to a create.
+Hera only builds the requests. This module sends them, because Hera sets no timeout and follows redirects, which could
+create a Workflow twice. It also parses the responses, because Hera rejects any that do not match its models, even after
+creating a Workflow.
 """
 
 import copy

@@ -54,8 +54,9 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
 ) -> None:
     """Start a run. It queues behind other runs for the same cluster.
 
-    In enforce mode the run releases a held rollout one machine at a time; a change to workers alone waits for this
-    command. In watch mode the run monitors a rollout that Cluster API has already started.
+    In enforce mode the run lets a blocked rollout proceed one machine at a time. A commit that changes only workers
+    stays blocked until you run this command. In watch mode the run monitors a rollout that Cluster API has already
+    started.
 
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.

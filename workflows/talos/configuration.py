@@ -95,9 +95,8 @@ class Configuration:
             yield image, f"{image.text()} is not published: from v1.14 on, use an installer of the Talos Image Factory"
 
     def warnings(self) -> Iterator[Fault]:
-        """Yield the patch conflicts whose effect depends on the bootstrap provider's version.
-
-        They keep a machine from starting only if that provider is built on Talos 1.14 or newer.
+        """Yield the patch conflicts that keep a machine from starting only if the bootstrap provider is built on Talos
+        1.14 or newer.
         """
         for node, text in self._conflicts(uncertain=True):
             yield node, f"with a bootstrap provider built on Talos 1.14 or newer, {text}"

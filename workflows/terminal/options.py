@@ -50,10 +50,9 @@ _OWN_DEFAULT = {
 
 @dataclass(frozen=True, slots=True)
 class Which:
-    """The command-line options that select the cluster whose rollout a command works on.
+    """The command-line options that select a cluster.
 
-    Each field is one flag, such as `--kubeconfig`. The exception is `given`, which holds all the flags that set run
-    parameters, such as `--cluster`.
+    `given` holds all the flags that set run parameters, such as `--cluster`. Every other field is one flag.
     """
 
     given: dict[str, str]

@@ -153,9 +153,9 @@ class Charts:
 
 
 def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:
-    """Return the finding for a chart that failed to render.
+    """Return the finding for a Helm chart that failed to render.
 
-    Missing dependencies or external values are only warnings.
+    It is only a warning if the chart lacks its dependencies or needs values from elsewhere.
     """
     template = f"helm template {shell.path(folder)}"
     if LACKS_CHARTS in error:

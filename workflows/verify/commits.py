@@ -13,9 +13,9 @@ LINKS = 8
 
 
 class Commit:
-    """The files of the git commit that a change is compared with: the merge base of the commits `name` and `tip`.
+    """The files of the git commit that a change is compared with.
 
-    `tip` is HEAD by default, or the full hash of another commit.
+    That commit is the merge base of `name` and `tip`. `tip` is HEAD or a full commit hash.
     """
 
     def __init__(self, repository: Repository, name: str, tip: str = "HEAD") -> None:

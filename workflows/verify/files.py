@@ -146,10 +146,9 @@ class Without:
     def __init__(
         self, files: Files, folder: str, patterns: tuple[str, ...], in_git: Callable[[str], bool] = lambda path: True
     ) -> None:
-        """Hide the paths that match `patterns`, and those that git ignores, from the listings of `files`.
+        """Wrap `files` so that its listings omit the paths that match `patterns` or that git ignores.
 
-        The function `in_git` returns False for a git-ignored path. If git ignores the whole `folder`, git-ignored paths
-        are not hidden.
+        `in_git` returns False for an ignored path. It is disregarded if git ignores `folder` itself.
         """
         self._files = files
         self._folder = folder

@@ -38,9 +38,8 @@ Rule = Callable[[Tree], Iterator[Finding]]
 def broken(tree: Tree) -> Iterator[Finding]:
     """Yield the repository's kustomize build errors and YAML parse errors.
 
-    `verify` makes two passes: first over the deployed manifests, then over those that nothing deploys. A parse error in
-    a file that no build uses is reported in the second pass. If all manifests are deployed, it is reported in the
-    first.
+    `verify` calls this once for the deployed manifests, and again for the undeployed ones if there are any. Parse
+    errors in files that no build uses are reported only by the last call.
     """
     for applier in tree.subjects:
         yield from applier.problems
@@ -117,7 +116,9 @@ class Report:
     elsewhere: int = 0
     """The number of findings that are omitted because they are outside the files named on the command line."""
     missed: tuple[str, ...] = ()
-    """Files named on the command line that are not among the YAML files that the repository uses."""
+    """The files named on the command line that were not verified, because they are not YAML files used by the
+    repository.
+    """
 
     def count(self, level: Level) -> int:
         return sum(1 for each in self.findings if each.level is level)

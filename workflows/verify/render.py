@@ -23,7 +23,7 @@ SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schem
 def rendered(report: "Report", form: Form, missing: str = "") -> str:
     """Return the report in the given format.
 
-    `missing` is why the --since comparison failed; CI formats show it as an error.
+    If the comparison with the `--since` commit failed, `missing` gives the reason, which CI formats show as an error.
     """
     if form is Form.JSON:
         return json.dumps(document(report), indent=2)

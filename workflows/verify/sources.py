@@ -92,8 +92,9 @@ class Sources:
         return self._kustomizations[folder]
 
     def kustomizations(self, folder: str) -> dict[str, Node]:
-        """Return a folder's kustomizations by file name. kustomize rejects more than one, and one that is not a
-        mapping.
+        """Return the parsed kustomization files of a folder, by file name.
+
+        kustomize itself fails if there are several, or if the content is not a mapping.
         """
         found = {}
         for path in (os.path.normpath(f"{folder}/{name}") for name in FILE_NAMES):

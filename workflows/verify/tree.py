@@ -93,21 +93,21 @@ class Tree:
         return [(applier, item) for applier in self.subjects for item in applier.objects]
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
-        """Return the objects called `name` that a reference may point to, among those that the filter `means` accepts.
+        """Return the objects that a reference to `name` may point to. The filter `means` limits the candidates.
 
-        Objects that `applier` (an Application, Kustomization or folder) itself deploys are preferred. If there are
-        none, objects deployed to the same cluster are preferred.
+        The closest matches win: first those deployed by `applier` (an Application, Kustomization or folder), then those
+        deployed to the same cluster, then all others.
         """
         named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
         own = [each for each in named if each[0] is applier]
         return own or [each for each in named if each[0].realm == applier.realm] or named
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
-        """Return the objects that the manifests of this Application or Kustomization could refer to, grouped by the key
-        function `by`.
+        """Return the objects that this Application's or Kustomization's manifests can refer to, grouped by
+        `by(object)`.
 
-        If these manifests are deployed, objects in the repository that are never deployed are left out. The result is
-        cached, because there may be a thousand clusters.
+        Deployed manifests can refer only to objects that are deployed too. The result is cached, because there may be a
+        thousand clusters.
         """
         if (by, applier.reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not applier.reached)
@@ -189,9 +189,8 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     """Yield everything that applies objects in the repository: Applications, Kustomizations, HelmReleases and plain
     folders.
 
-    Manifests that no Argo CD or Flux object refers to are normally assumed to be applied too. They count as unused if
-    the repository's Clusters or pools are deployed by Argo CD or Flux objects, and `verify` could read all such
-    objects.
+    A folder that no Argo CD or Flux object refers to is normally assumed to be applied too. It is marked as unused only
+    if Argo CD or Flux deploys the Clusters or pools, and `verify` could read every Argo CD and Flux object.
     """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
@@ -230,11 +229,10 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
-    """Decide whether a folder or kustomization that nothing refers to counts as deployed, and yield it with the answer
-    in `reached`.
+    """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
 
-    It normally counts as unused if `known` is true, which means that the repository shows which Argo CD or Flux objects
-    deploy its machine pools.
+    `known` is true if Argo CD or Flux objects in the repository deploy the machine pools. An unreferenced folder then
+    normally counts as not deployed.
 
     Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """

@@ -31,7 +31,10 @@ _TYPES: dict[str, tuple[type, ...]] = {"int": (int,), "float": (float, int), "bo
 """The allowed Python types for each YAML core tag."""
 
 DIGITS = 400
-"""The maximum length of a number. Longer ones are strings, as in Kubernetes; Python prints at most 4,300 digits."""
+"""The maximum length of a YAML number, in characters. A longer one is parsed as a string, as in Kubernetes.
+
+The limit also avoids integers of over 4,300 digits, which Python refuses to print.
+"""
 ALIASED = 100_000
 """The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
 VALUES = 3_000_000

@@ -38,8 +38,8 @@ def _names(permit: Permit, target: Machine | MachineSet) -> bool:
 def _is_spent_by_update(permit: Permit, machine: Machine) -> bool:
     """Return whether an in-place update has used up the permit.
 
-    An in-place update does not delete the Machine, so the same permit could allow a second update. The admission policy
-    prevents that: it ignores a permit once the Machine's Updating condition has changed after the grant.
+    The admission policy treats a permit as used if the Machine's Updating condition changed after the permit was
+    granted. Otherwise one permit could allow several updates, because the Machine is never deleted.
     """
     changed = machine.update_changed_at
     return changed is not None and permit.granted_at is not None and changed >= permit.granted_at

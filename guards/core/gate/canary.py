@@ -23,8 +23,8 @@ def settings(poll: Poll, pool: Pool) -> Canary:
 def approval(poll: Poll, pool: Pool, _removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait if the pool's next machine removal needs a manual approval that has not been given.
 
-    Whether an approval is needed is worked out from the Machines alone, and not from stored state. A restarted pod or a
-    new run therefore cannot skip one.
+    The need for an approval is derived from the Machines at every poll. It is not stored, so it cannot be lost when a
+    pod restarts or a new run begins.
     """
     if not poll.parameters.canary:
         return
@@ -52,8 +52,8 @@ def _stops(poll: Poll, pool: Pool) -> Iterator[tuple[str, str]]:
 def leads(poll: Poll, single: Pool, later: Pool) -> bool:
     """Return whether `single` is a pool of one machine that was updated before the pool `later`.
 
-    A pool can require manual approval after its first machine, and its second machine then waits for that approval. A
-    pool of one has no second machine, so the pool `later` waits for the approval.
+    This matters for an approval after a pool's first machine. It normally delays the pool's second machine, but for a
+    pool of one it delays `later`.
     """
     if single.replicas != 1:
         return False

@@ -30,10 +30,10 @@ def skips_the_queue(poll: Poll, removal: Removal) -> bool:
 
 
 def counted_against(poll: Poll, pool: Pool, removal: Removal) -> list[Replacement]:
-    """Return the unfinished replacements of other machines that count towards the limit on concurrent replacements.
+    """Return the other machines' unfinished replacements that count towards the concurrency limit for `removal`.
 
-    Reaching that limit delays `removal`. A replacement counts only if its own pool or `pool` has a soak time, a health
-    check or a per-machine hook.
+    The limit applies only if `pool`, or the other machine's pool, has a soak time, a health check or a per-machine
+    hook.
     """
     others = other_replacements(poll, removal.machines, broken=removal.loss is Loss.BROKEN)
     guarded = is_guarded(poll, key_of(pool))
@@ -59,10 +59,10 @@ def with_data(removal: Removal) -> list[Machine]:
 
 
 def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a reason to wait for each soak time that must end before this machine may be removed.
+    """Yield a reason to wait for each soak time that delays this machine removal.
 
-    Usually these are the soak times of earlier replacements. The machine's own soak time counts too if the machine is
-    new and has a Ready Node, but is not available yet.
+    Usually these are the soak times of earlier replacements. If the machine to remove is itself new, with a Ready Node
+    but not yet available, its own soak time counts too.
     """
     for record in holding(poll, pool, removal):
         yield from soak_of(poll, record)
@@ -73,11 +73,11 @@ def soak(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Yield a reason to delay this machine's removal while the `afterMachine` hooks of an earlier replacement have not
+    """Yield a reason to delay this machine's removal until the `afterMachine` hooks of earlier replacements have
     finished.
 
-    This applies to the unfinished replacements that this removal must wait for. It also applies to the replacement that
-    created this machine.
+    Two kinds of replacement count: those that use up the limit on concurrent replacements, and the one that created
+    this machine.
     """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]
@@ -137,8 +137,8 @@ def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> dat
 def _is_scale_up(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine was recently added, during this run, to a pool that is not being rolled out.
 
-    Normally, health checks must pass for their whole `stableFor` period again after any machine becomes Ready. Other
-    pools ignore a machine from a scale-up. Otherwise an autoscaler could delay their rollout forever.
+    A machine that becomes Ready normally restarts the `stableFor` period of every pool's health checks. A machine from
+    a scale-up does not restart it for other pools, because an autoscaler could then delay their rollout forever.
     """
     rolled = {(pin.scope, pin.name) for pin in poll.memory.pinned.values() if not pin.idle}
     during_the_run = machine.created_at >= poll.memory.started_at + poll.snapshot.server_ahead

@@ -106,8 +106,8 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
 def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
     """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
 
-    If the same problem blocks several Ready machines, only the first of them is reported. Every blocked machine that is
-    not Ready is reported.
+    For each problem with a PodDisruptionBudget, report the first Ready machine that it blocks, and every blocked
+    machine that is not Ready.
     """
     for each in sorted(found, key=lambda each: (each.budget, each.cause)):
         stopped = [machine for machine in drained if machine.node in found[each]]

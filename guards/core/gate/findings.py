@@ -61,7 +61,7 @@ def summary(poll: Poll) -> str:
 
 
 def _further_waits(poll: Poll) -> list[Finding]:
-    """Return a status message for each delay that the run is still waiting out, such as a soak time or an approval.
+    """Return a status message for each of the run's current delays, such as a soak time or an approval.
 
     Each pool's first delay is left out, because the pool's own status line already shows it.
     """

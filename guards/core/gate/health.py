@@ -21,9 +21,9 @@ STABLE_AFTER = timedelta(seconds=5)
 DOWN_AFTER = timedelta(seconds=30)
 """The time for which a machine must be unavailable to count as down. Until then the gate only waits."""
 TOGETHER = timedelta(seconds=30)
-"""The largest difference in age at which two Machines are assumed to have been created together with their Cluster.
+"""The largest age difference at which two Machines count as created together, when their Cluster was set up.
 
-If one is newer than the other by more than this, it is assumed to come from a later rollout.
+A Machine that is newer by more than this is assumed to come from a later rollout.
 """
 
 
@@ -64,9 +64,9 @@ def is_degraded(machine: Machine, poll: Poll) -> bool:
 
 
 def never_had_a_node(machine: Machine) -> bool:
-    """Return whether the machine is a worker with neither a Node nor a host.
+    """Return whether the machine is a worker that has never had a Node.
 
-    A missing nodeRef alone does not prove that it never had a Node.
+    It must lack both a nodeRef and a host, because a missing nodeRef alone is not proof.
     """
     return machine.scope is Scope.WORKERS and not (machine.node or machine.has_host)
 

@@ -41,8 +41,8 @@ class Request:
     claimed: Mapping[str, int]
     """The number of machines in each pool that count against the unavailability budget, by pool UID.
 
-    For a pool that comes earlier in the rollout order, the number is at least one. This keeps a later pool from
-    starting while the earlier one is between two machines.
+    A pool that is earlier in the rollout order always counts as at least one. This keeps a later pool from starting in
+    the pause between two of the earlier pool's replacements.
     """
     allowed: tuple[tuple[Pool, Removal], ...] = ()
     """The other machine removals that have already been allowed during this poll, as (pool, removal) pairs."""
@@ -118,10 +118,9 @@ def _quorum(request: Request) -> Iterator[Finding]:
 
 
 def _no_longer_free(request: Request) -> Iterator[Finding]:
-    """Withhold a permit that is harmless alone, but would make more machines unavailable if the pool's earlier permit
-    is also used.
+    """Withhold a permit that is only harmless as long as the pool's earlier permit stays unused.
 
-    A permit is harmless alone if its removal costs no availability, for example because the machine is already broken.
+    A removal is harmless if it costs no availability, for example because the machine is already broken.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     if removal.free and unavailable(poll, pool, [removal.permit]) > unavailable(poll, pool):
@@ -234,7 +233,7 @@ def _budget(request: Request) -> Iterator[Finding]:
 def _repairs_first(request: Request) -> Iterator[Finding]:
     """Block this removal while another pool is allowed to replace an unavailable machine, which has priority.
 
-    If both removals were allowed, the run would have to revoke the other pool's permit before it was used.
+    Otherwise the run would have to revoke the unavailable machine's permit before it was used.
     """
     others = (each for pool, each in request.allowed if pool is not request.pool)
     if repairs := [each for each in others if each.is_repair and each.machines]:
@@ -244,19 +243,19 @@ def _repairs_first(request: Request) -> Iterator[Finding]:
 def _one_repair_at_a_time(request: Request) -> Iterator[Finding]:
     """Allow only one broken machine at a time to be replaced ahead of the normal order.
 
-    The removal is blocked if this poll has already allowed removing another machine that may hold data. Later polls
-    need no such check, because by then that machine's unfinished replacement blocks the others.
+    This blocks the removal if the same poll has already allowed removing another machine that may hold data. In later
+    polls, the unfinished replacement blocks further removals by itself.
     """
     if earlier := [m for _, each in request.allowed for m in with_data(each)]:
         yield Finding("replacement", f"the replacement of {names(earlier)} comes first")
 
 
 def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
-    """Make a degraded worker (unavailable, but not clearly broken) wait for the control plane before it gets a permit.
+    """Withhold the permit of a degraded worker (unavailable, but not clearly broken) until the control plane has rolled
+    out.
 
-    Normally it waits until the control plane has rolled out. If the whole cluster shares one unavailability budget, it
-    waits only until the control plane is healthy. Waiting longer would deadlock: the worker uses up the shared budget,
-    so the control plane's rollout could never start.
+    If the whole cluster shares one unavailability budget, wait only until the control plane is healthy. The worker uses
+    up that budget, so the control plane cannot roll out first.
     """
     poll = request.poll
     if poll.parameters.budget_scope is not BudgetScope.CLUSTER:
@@ -268,8 +267,8 @@ def _control_plane_first_unless_blocked(request: Request) -> Iterator[Finding]:
 def _open_replacement(request: Request) -> Iterator[Finding]:
     """Block the removal if too many machine replacements would then be unfinished at once.
 
-    This rule stops waiting for an earlier replacement once its new machine is available. Other rules wait for that
-    machine's soak time and health checks.
+    For this rule, a replacement is finished once its new machine is available. Soak time and health checks have their
+    own rules.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
     limit, guarded = most_open(poll), is_guarded(poll, key_of(pool))
@@ -303,10 +302,9 @@ def _open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _about_to_remove(request: Request) -> Iterator[Pool]:
-    """Yield the pools that could remove a machine at any moment, because a manual override lets them do so without a
-    permit.
+    """Yield the pools that may remove a machine at any moment, because a manual override exempts them from permits.
 
-    A pool that is already replacing a machine is left out, because that replacement is tracked and counted separately.
+    A pool that is already replacing a machine is left out, because that replacement is counted separately.
     """
     poll = request.poll
     busy = {each.pool for each in open_replacements(poll) if each.available_at is None}

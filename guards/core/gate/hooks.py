@@ -147,11 +147,11 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
 
 def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
-    """Return the name of the Machine whose removal has just started, if it needs `afterMachine` hooks. Otherwise return
-    "".
+    """Return the name of the Machine whose removal has just started, or "" if there is none that needs `afterMachine`
+    hooks.
 
-    A new Machine that was never Ready needs no hooks, because it leaves nothing to clean up. The exception is one that
-    disappeared between two polls without a permit, because it may have become Ready in between.
+    A new Machine that was never Ready leaves nothing to clean up, so it needs no hooks. But if it disappeared between
+    two polls without a permit, it may have become Ready unseen, and the hooks do run.
     """
     if stored and stored.departed_at:
         is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
@@ -164,9 +164,9 @@ def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) 
 def _permitted(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
     """Return the inputs for the `afterMachine` hooks of the Machine that is about to be removed, or None.
 
-    The inputs include the results of the Machine's `beforeMachine` hooks. If the Workflow no longer provides those
-    results, return the copy that was saved earlier, `stored`. That happens if a controller uses a revoked permit after
-    the machine's Argo steps have ended.
+    The inputs include the results of its `beforeMachine` hooks. `stored` is a saved copy, returned if the Workflow no
+    longer provides those results. This happens if a controller uses a revoked permit after the Machine's Argo steps
+    have ended.
     """
     pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
     name = record.successor if record.departed_at else record.name

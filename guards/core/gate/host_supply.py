@@ -38,9 +38,8 @@ class _Demand:
     freed: tuple[Host, ...]
     faults: tuple[_Fault, ...]
     lost: frozenset[str]
-    """The names of the hosts that the rollout frees but cannot reuse, because they fail a precondition.
-
-    A failure is ignored if the user has waived that precondition.
+    """The names of the hosts that the rollout frees but cannot reuse, because they fail a precondition that the user
+    has not waived.
     """
     surplus: int
     """The number of the pool's machines that have a host, minus its desired replicas.
@@ -147,8 +146,7 @@ def _claims(
 ) -> tuple[list[Claim], list[Claim]]:
     """Return two lists of the machines that need a bare-metal host: those in this Cluster, and those in other Clusters.
 
-    `own` is the pool whose host supply is being checked. Its missing replicas are in the first list, as Claims with an
-    empty machine name.
+    `own` is the pool being checked. Each replica that it lacks appears in the first list without a machine name.
     """
     local, counted = [], {m.name for m in snapshot.machines if m.deleting_since}
     for each in demands:  # replicas count even before their Machines exist

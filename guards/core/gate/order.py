@@ -55,9 +55,9 @@ def by_priority(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> 
 
 
 def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine], uids: Collection[str]) -> int:
-    """Count the workers among `uids` that Cluster API is certain to delete first.
+    """Count the workers in `uids` that Cluster API is certain to delete first.
 
-    Their deletion priority is strictly higher than that of all other `machines` of their MachineSet.
+    A worker counts if its deletion priority is higher than that of every machine in `machines` that is not in `uids`.
     """
     rest = max((_priority(snapshot, pool, m) for m in machines if m.uid not in uids), default=-math.inf)
     return sum(_priority(snapshot, pool, m) > rest + MARGIN for m in machines if m.uid in uids)

@@ -24,7 +24,7 @@ from guards.parameters import Scope
 FINAL = frozenset({"hold", "new-run", "cycle", "no-window", "scale-down", *NEEDS_COMMIT})
 """The IDs of the rules that withhold a permit for a reason that waiting cannot resolve.
 
-Such a rule ends the run. Otherwise the run would keep the cluster's Argo mutex, and no other run could start.
+These rules end the run, so that it releases the cluster's Argo mutex and another run can start.
 """
 
 
@@ -102,10 +102,10 @@ def _turn(
 
 
 def _causes_of(hold: Finding, poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
-    """Return the failed preconditions that may be the underlying reason why a machine removal is blocked.
+    """Return the failed preconditions that may explain why a machine removal is blocked.
 
-    For example, if a pool's template is missing, its controller creates no MachineSet and updates no status. The
-    removal would then stay blocked forever. The result is always empty while any machine is being replaced.
+    For example, a missing template blocks the removal forever, because the pool's controller creates no MachineSet and
+    updates no status. Return an empty list while any machine is being replaced.
     """
     if hold.rule not in ("order", "unknown") or _is_replacing(poll):
         return []
@@ -135,10 +135,10 @@ def current_sets(poll: Poll, permits: Iterable[Permit]) -> dict[str, str]:
 
 
 def has_repairs(poll: Poll) -> bool:
-    """Return whether the run can still make progress even if the unavailability budget is used up.
+    """Return whether the run can still make progress when no further machine may become unavailable.
 
-    This is true in three cases: it can remove a machine that is already unavailable, missing or in excess of
-    `replicas`; an `afterMachine` hook is ready to run; or an outdated machine is not Ready.
+    It can if it may remove a machine that is already unavailable, missing or surplus. It also can if an `afterMachine`
+    hook is ready to run, or if an outdated machine is not Ready.
     """
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))
@@ -157,7 +157,7 @@ def has_work(poll: Poll) -> bool:
 def _has_due_hooks(poll: Poll) -> bool:
     """Return whether any `afterMachine` hook is due to run.
 
-    A new Machine whose readiness gate depends on such a hook cannot become Ready until the hook has run.
+    The run must not just wait for the new Machine then, because its readiness gate may depend on the hook.
     """
     return any(is_due(poll, record) for record in open_replacements(poll))
 
@@ -175,10 +175,9 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
 
 
 def _repairs_of_another_run(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each pool outside this run's scope in which a newly created machine has failed and must be
-    replaced again.
+    """Yield a finding that asks for a new run if a replacement machine has failed in a pool outside this run's scope.
 
-    This run cannot grant permits for that pool, so the finding asks for a new run.
+    The failed machine must itself be replaced, and this run cannot grant permits for its pool.
     """
     successors = {each.successor for each in open_replacements(poll)}
     for turn in plan(poll):

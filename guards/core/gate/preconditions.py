@@ -104,9 +104,9 @@ def disabled_probes(poll: Poll) -> list[Probe]:
 def _holding(poll: Poll, pool: Pool, removal: Removal) -> Iterator[tuple[Outcome, str]]:
     """Yield each unmet precondition that blocks this machine removal, with its message.
 
-    If the machine's Node works, every unmet precondition blocks the removal. For a broken machine, a precondition
-    blocks it only if the new machine could not start. For a machine that was never in service, problems with its host
-    are ignored too. These exceptions make it possible to revert a bad commit.
+    Every unmet precondition blocks the removal of a machine whose Node works. Fewer apply to other machines, so that a
+    bad commit can be reverted. A broken machine is blocked only if its replacement could not start. If the broken
+    machine was never in service, problems with its host are ignored too.
     """
     going = {machine.name for machine in removal.machines} if removal.loss is not Loss.NOTHING else set()
     for each in unmet(poll):
@@ -120,7 +120,7 @@ def _concerns(outcome: Outcome, pool: Pool, machines: Collection[str]) -> bool:
 
 
 def against_a_successor(poll: Poll, pool: Pool, machine: str) -> list[Finding]:
-    """Return the unmet preconditions that may keep a new machine from starting in place of this one."""
+    """Return the unmet preconditions that may keep the replacement for `machine` from starting."""
     return [finding(each) for each in unmet(poll) if _concerns(each, pool, [machine])]
 
 

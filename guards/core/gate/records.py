@@ -120,11 +120,10 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
 
 
 def other_replacements(poll: Poll, machines: Collection[Machine], *, broken: bool = False) -> list[Replacement]:
-    """Return the unfinished machine replacements that may have to finish before `machines` can be removed. All of
-    `machines` belong to one pool.
+    """Return the unfinished machine replacements that may delay the removal of `machines`, which are all in one pool.
 
-    The replacements of `machines` themselves are left out. So is the replacement that created one of them, as long as
-    that new machine is not available yet.
+    The replacements of `machines` themselves are left out. A replacement is also left out if its new machine is one of
+    `machines` and is not available yet.
     """
     going = {machine.name for machine in machines}
     control_plane = any(machine.scope is Scope.CONTROL_PLANE for machine in machines)

@@ -19,8 +19,8 @@ work queue.
 RESYNCING_PROVIDERS = ("kubeadm",)
 """The control-plane providers that are assumed to retry a rejected write at their next periodic resync.
 
-For these providers, the estimated time of the next retry takes `syncPeriod` into account. For worker pools it always
-does, because Cluster API's core controller manages them.
+Their next retry is estimated from `syncPeriod`. The same estimate is used for all worker pools, which Cluster API's
+core controller manages.
 """
 
 

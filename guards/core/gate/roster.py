@@ -82,9 +82,9 @@ def name_in(entry: str) -> str:
 
 
 def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
-    """Compare a pool's list of machines at two polls, `before` and `now`.
+    """Return the names of the machines that started deleting, disappeared or were updated in place between two polls.
 
-    Return the names of the machines that in between began to be removed, disappeared or were updated in place.
+    `before` and `now` are the pool's machine lists at those polls.
     """
     left = (entry for entry in before - now if not entry.endswith(DEPARTING))
     leaving = (entry for entry in now - before if entry.endswith(DEPARTING))
@@ -92,10 +92,10 @@ def departures(before: frozenset[str], now: frozenset[str]) -> list[str]:
 
 
 def inferred(poll: Poll, group: Group) -> Iterator[Replacement]:
-    """Guess which replacements are in progress in a pool for which no list of machines has been stored yet.
+    """Guess which replacements are in progress in a pool whose machines have not been recorded before.
 
-    A new or missing machine may just mean that the pool is new or scaling up. So it counts as a replacement only if
-    there is evidence of a rollout, such as outdated machines.
+    A new or missing machine counts as a replacement only if there is evidence of a rollout, such as outdated machines.
+    Without such evidence, the pool may simply be new or scaling up.
     """
     now = poll.snapshot.server_time
 
@@ -140,8 +140,8 @@ def _follows_a_permit(poll: Poll, machine: Machine) -> bool:
 def _oldest_outdated(poll: Poll, pool: Pool | None) -> datetime | None:
     """Return when the oldest outdated machine was created or last updated in place. None if no machine is outdated.
 
-    Only `pool` and the pools that roll out after it are searched. Earlier pools are skipped because their machines are
-    always older, which would make the machines of `pool` look newly replaced.
+    Only `pool` and the pools that roll out after it are searched. Machines in earlier pools are always older. Compared
+    with them, the machines of `pool` would wrongly appear to be new.
     """
     pools = pools_in_order(poll)
     later = pools[pools.index(pool) :] if pool else pools

@@ -17,9 +17,10 @@ from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 REACTION = timedelta(minutes=1)
-"""How long a run waits for the control plane to start upgrading before it reports a version skew with the workers.
+"""How long a run gives a control plane of an unsupported kind to start upgrading.
 
-This applies only to control-plane kinds that this tool does not support. For supported kinds, the run does not wait.
+After that, the run reports the version skew between workers and control plane. With a supported kind, it reports the
+skew at once.
 """
 
 

@@ -31,10 +31,9 @@ def never_ready(poll: Poll) -> frozenset[str]:
 
 
 def with_watched_successors(poll: Poll) -> Poll:
-    """Record this poll's time for each new machine that has never been Ready, and return the updated poll.
+    """Return the poll after recording when each new, never-Ready machine was last seen not Ready.
 
-    The run state thus shows when each such machine was last confirmed as not Ready. A machine keeps its earlier time
-    while the status of its Node is unknown.
+    That is the time of this poll, unless the status of the machine's Node is unknown. Then the earlier time is kept.
     """
     hidden = {m.name for m in others(poll.snapshot) if m.node and is_hidden(m)}
     earlier = {name: at for name, at in poll.memory.never_ready.items() if name in hidden}
@@ -83,9 +82,9 @@ def _of_pool(poll: Poll, group: Group, stored: Records) -> Iterator[Replacement]
 
 
 def _opened(poll: Poll, group: Group, name: str, machine: Machine | None, known: Replacement | None) -> Replacement:
-    """Return the replacement record for a machine that is being removed.
+    """Return the record that tracks the replacement of a machine that is being removed.
 
-    Reuse `known` if that record was stored when the machine got its permit. Otherwise create a new one.
+    This is `known` if it was stored when the machine got its permit, or else a new record.
     """
     if known and not known.departed_at:
         return known
@@ -112,8 +111,8 @@ def _departed(poll: Poll, record: Replacement, name: str, machine: Machine | Non
 def _with_successors(poll: Poll, group: Group, records: list[Replacement], known: set[str]) -> Iterator[Replacement]:
     """Yield the replacement records, each with `successor` set to the new Machine that takes the removed one's place.
 
-    `known` holds the names of Machines that must not be chosen as a new successor. A later poll may change the choice,
-    until the chosen Machine has a physical host.
+    `known` names the Machines that the pool already had, which cannot be newly chosen. The successor can change at
+    later polls, until it has a physical host.
     """
     now, staying, names = poll.snapshot.server_time, group.staying, {m.name for m in poll.snapshot.machines}
     new = [machine for machine in staying if machine.name not in known]
@@ -133,10 +132,10 @@ def _with_successors(poll: Poll, group: Group, records: list[Replacement], known
 
 
 def _likeliest(record: Replacement, new: list[Machine]) -> Machine | None:
-    """Return the new Machine that most likely replaces the record's old machine, or None if there is none.
+    """Return the new Machine that most likely replaces the record's old machine, or None.
 
-    Machines created after the old one's removal began are preferred. Among them, the one that the record already names
-    wins. Remaining ties go to a Machine that has a host, and then to the newest.
+    In order, prefer a Machine created after the removal began, the record's current successor, a Machine with a host,
+    and the newest.
     """
 
     def follows(machine: Machine) -> bool:

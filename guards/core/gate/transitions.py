@@ -31,8 +31,8 @@ def narrowed(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
 def granted(poll: Poll, wanted: Collection[Permit]) -> tuple[Permit, ...]:
     """Return the RolloutPermit's new list of permits: grant those in `wanted`, and revoke all other unused ones.
 
-    An old permit stays in the list while a controller may still use it. It also stays while it is needed to show that a
-    machine's removal was permitted.
+    An old permit stays listed as long as a controller may still use it, or as long as it is the proof that a removal
+    was permitted.
     """
     snapshot = poll.snapshot
     assert snapshot.whole, "a permit needs fresh lists of every kind"

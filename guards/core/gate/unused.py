@@ -97,18 +97,18 @@ def _cause(poll: Poll, pool: Pool, permit: Permit, waited: timedelta) -> Iterato
 def _reported(pool: Pool, machine: Machine | None) -> str:
     """Return the error or the failing health conditions that the pool's controller reports. Empty if there are none.
 
-    `machine` is the machine to be removed. If it is not Ready, it may itself be why the conditions fail. They are then
-    left out if the control-plane provider ignores the health of the etcd member that it removes.
+    If `machine`, the one to be removed, is not Ready, it may itself cause the conditions to fail. In that case, omit
+    the conditions for a provider that ignores the health of the etcd member being removed.
     """
     excused = machine is not None and pool.expendable is not None and not is_ready(machine)
     return pool.blocked or ("" if excused else "; ".join(pool.held_up))
 
 
 def _was_rejected(pool: Pool) -> bool:
-    """Return whether the gate has probably rejected an attempt by the pool's controller to remove a machine.
+    """Guess whether the gate has rejected an attempt by the pool's controller to remove a machine.
 
-    Kubernetes keeps no record of such a rejection. So this assumes one if the controller has already acted on the new
-    spec, for example by creating the new MachineSet.
+    Kubernetes keeps no record of rejections. The guess is yes if the controller has already acted on the new spec, for
+    example by creating the new MachineSet.
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return backs_off(pool) and not pool.unknown
@@ -116,10 +116,11 @@ def _was_rejected(pool: Pool) -> bool:
 
 
 def _other_domain(poll: Poll, pool: Pool, machine: Machine | None) -> str:
-    """Return a hint to put the delete-machine annotation on the permitted Machine, or "" if that would not help.
+    """Return a hint to put the delete-machine annotation on the Machine that has the permit, or "" if it would not
+    help.
 
-    If several failure domains are tied, the provider may try to remove a Machine other than the permitted one. The
-    annotation makes it pick the permitted one.
+    If failure domains are tied, the provider may try to remove the wrong Machine. The annotation decides which it
+    picks.
     """
     by_domain = backs_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
     if machine is None or machine.goes_first or not by_domain or is_open(poll.snapshot, pool):

@@ -38,8 +38,8 @@ SCHEDULED: tuple[Feature, ...] = (approval, window)
 LAST: tuple[Feature, ...] = (hooks_before,)
 """The last thing that a machine's removal waits for: its `beforeMachine` hooks.
 
-ALWAYS, FOR_DATA, SCHEDULED and LAST each hold functions that yield reasons to wait, and a run goes through them in that
-order. It asks for an approval only after all earlier delays have ended.
+A run checks its reasons to wait in this order: ALWAYS, FOR_DATA, SCHEDULED, LAST. It asks for an approval only after
+all earlier delays have ended.
 """
 
 

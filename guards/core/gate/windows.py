@@ -22,10 +22,10 @@ RESUMING = timedelta(minutes=2)
 
 
 def needed(poll: Poll, pool: Pool) -> timedelta:
-    """Return how much time must be left in a maintenance window to permit one machine replacement in this pool.
+    """Return how much time must be left in a maintenance window to start a machine replacement in this pool.
 
-    This is the estimated duration of the replacement plus a margin, GRACE, because a permit can still be used shortly
-    after it is revoked. Once less time is left, the pool's permit is revoked.
+    With less time left, the pool's permit is revoked. The result is the estimated replacement time plus a margin,
+    because a revoked permit stays usable for a short while.
     """
     return estimate(poll, pool).time + GRACE
 

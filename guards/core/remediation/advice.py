@@ -101,9 +101,9 @@ def _is_silent(machine: Machine, answers: Round) -> bool:
 
 
 def _others_answer(machine: Machine, answers: Round) -> bool:
-    """Return whether most of the other machines responded to their Talos API queries.
+    """Return whether most of the other machines responded to their Talos API queries. False if none was queried.
 
-    If they did not, or none was queried, the fault may be in this pod's network rather than in `machine`.
+    If they are silent too, the fault may be in this pod's network and not in `machine`.
     """
     others = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
     return 2 * sum(isinstance(answer, Answer) for answer in others) > len(others)
@@ -193,11 +193,10 @@ def advise(poll: Poll, ledger: LeaseState, scope: Scope, answers: Round) -> Advi
 
 
 def _goes_on(poll: Poll, scope: Scope) -> bool:
-    """Return whether the rollout of the control plane or workers (`scope`) made progress within the last `stuckAfter`
-    period.
+    """Return whether the rollout of the control plane or workers (`scope`) made progress within the `stuckAfter`
+    timeout.
 
-    A rollout can make progress despite a stuck machine. For example, with a budget of two, the other machines can still
-    be replaced while one has been down since before the run.
+    One stuck machine need not stop a rollout: if the budget allows two to be down, the others can still be replaced.
     """
     return poll.now - poll.memory.progress[scope].at < poll.parameters.stuck_after
 

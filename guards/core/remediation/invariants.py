@@ -81,10 +81,10 @@ def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) ->
 def _counted(
     machine: Machine, action: Action, ledger: LeaseState, snapshot: Snapshot, parameters: Parameters
 ) -> Iterator[str]:
-    """Check the reboots and deletes that are recorded in the Lease, and yield each safety rule that they violate.
+    """Yield each safety invariant that the reboots and deletes recorded in the Lease violate.
 
-    S-4: the last 24 hours have at most `maxRemediations` actions. S-5: the planned action is recorded exactly once for
-    this Machine. S-8: the planned action, and no other, is marked as about to be sent.
+    At most `maxRemediations` actions are allowed in 24 hours (S-4). The planned action must be recorded exactly once
+    for this Machine (S-5). It must be the only action marked as about to be sent (S-8).
     """
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
     recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]

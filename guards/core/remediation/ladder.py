@@ -40,10 +40,9 @@ def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Ru
 
 
 def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
-    """Return the action for a stuck machine that has not been rebooted yet.
+    """Return the remediation action for a stuck machine that has not been rebooted yet.
 
-    This is normally a reboot. If the machine's Talos API has stayed unreachable, it cannot be rebooted, so a delete is
-    considered instead.
+    This is normally a reboot. If the machine's Talos API has stayed unreachable, escalate to deleting it, if allowed.
     """
     refused = refusals(ledger, machine.uid)
     if len(refused) >= REFUSALS:
@@ -59,11 +58,10 @@ def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) ->
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has been unreachable over the Talos API at every query for at least the `stuckAfter`
-    period.
+    """Return whether every Talos API query has found the machine unreachable for at least `stuckAfter`.
 
-    A shorter time is not enough, because the machine may just be restarting. It may also be in a state in which it must
-    not be rebooted or deleted.
+    A machine that is unreachable for less time may just be restarting, or be in a state where a reboot or delete is
+    unsafe.
     """
     since = poll.memory.silent_since.get(machine.uid)
     return since is not None and poll.now - since >= poll.parameters.stuck_after

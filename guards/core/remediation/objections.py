@@ -30,8 +30,8 @@ STEADY_LOOKS = 3
 STEADY_PERIOD = timedelta(seconds=60)
 """How long the API servers must have been continuously reachable before a machine may be rebooted or deleted.
 
-The run must also have completed at least STEADY_LOOKS polls in that period. It waits because all machines appear to be
-down right after an outage.
+The delay is needed because all machines appear to be down right after an outage. The period must also include at least
+STEADY_LOOKS polls.
 """
 
 WORKING_STAGES = ("booting", "running")
@@ -59,10 +59,10 @@ class Case:
 
     @property
     def deletion(self) -> Deletion | None:
-        """Return how deleting this machine would go, in particular whether its etcd member would be removed safely.
+        """Return a prediction of whether this machine and its etcd member can be removed safely.
 
-        None if the proposed remediation is a reboot. Also None if the control-plane provider does not remove etcd
-        members in a pre-terminate hook.
+        None if the proposed action is a reboot, or if the control-plane provider does not remove etcd members in a
+        pre-terminate hook.
         """
         pools = self.poll.snapshot.pools if self.rung.action is Action.DELETE else ()
         return next((each for pool in pools for each in pool.deletions if each.machine == self.machine.name), None)
@@ -92,9 +92,9 @@ def beside(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
     """Return the parts of the cluster (control plane, workers) that must be healthy before a stuck machine in `scope`
     is rebooted or deleted.
 
-    For a stuck worker, the control plane must be healthy, or no replacement would be created. For a stuck control-plane
-    machine, the workers are normally ignored, because the stuck machine may be the reason why a worker is missing. They
-    count only if control plane and workers share one unavailability budget.
+    A stuck worker needs a healthy control plane, or no replacement would be created. A stuck control-plane machine
+    needs healthy workers only if both parts share one unavailability budget. Otherwise the workers are ignored, because
+    the stuck machine may be the reason why one is missing.
     """
     return poll.scopes if poll.parameters.budget_scope is BudgetScope.CLUSTER else poll.up_to(scope)
 

@@ -37,8 +37,8 @@ SOON = timedelta(seconds=3)
 def with_rounds(poll: Poll, step: Scope) -> Poll:
     """Return the poll with an updated list of the machine replacements that the Argo UI displays.
 
-    Each listed replacement advances to its current stage, and replacements that have just begun are added. The list
-    determines which Argo steps run each machine's hooks and display its progress.
+    New replacements are added, and the progress of the others is updated. The Workflow also runs each machine's hooks
+    from this list.
     """
     display = poll.memory.workflow.display
     if not display.active:
@@ -97,11 +97,11 @@ def next_poll(poll: Poll) -> timedelta:
 
 
 def _of_records(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield a description (a Round) of the Argo steps for each machine replacement in progress.
+    """Yield the Argo steps (as a `Round`) that run the hooks and display the progress of each unfinished machine
+    replacement.
 
-    These steps run the machine's hooks and display its progress in the Argo UI. None are started while the
-    `control-plane` or `workers` step is about to end, because they would only fail. The run's next step then handles
-    the replacement.
+    If the supervising `control-plane` or `workers` step is about to end, no new ones are started, because they would
+    fail when it ends. The run's next step takes over the replacement.
     """
     ending = not (unfinished(poll.snapshot, poll.up_to(step)) or unclosed(poll, step))
     for record in open_replacements(poll):
@@ -130,11 +130,10 @@ def _waits_for(poll: Poll, record: Replacement, machine: str) -> Stage:
 
 
 def _of_removals(poll: Poll, step: Scope) -> Iterator[Round]:
-    """Yield a `Round` for each machine that is to be removed next.
+    """Yield the Argo steps (as a `Round`) that run the hooks and display the progress of each upcoming machine removal.
 
-    A `Round` describes the Argo steps that run one machine's hooks and display its progress in the UI. The
-    `beforeMachine` hooks run for only one machine at a time, and only after all `afterMachine` hooks that are due have
-    run.
+    The `beforeMachine` hooks run for one machine at a time. They wait until any `afterMachine` hooks that are due have
+    finished.
     """
     may_prepare = not any(is_due(poll, record) for record in open_replacements(poll))
     pending = ((turn, removal) for turn in plan(poll) for removal in turn.removals)
@@ -185,11 +184,10 @@ def _record_of(poll: Poll, machine: str) -> str:
 
 
 def _make_way(rounds: list[Round], first: Round) -> list[Round]:
-    """Return `rounds`, with each round that blocks the round `first` marked as ended.
+    """Return `rounds`, with the rounds that block `first` marked as ended.
 
-    A round is the Argo steps that run one machine's hooks and display its progress in the UI. Rounds run one at a time,
-    so an earlier one can block a later one. It is ended if it would delay the hooks of `first`, or if its machine is no
-    longer the next to be replaced.
+    A round is the Argo steps that run one machine's hooks and display its progress in the UI. Only one runs at a time.
+    An earlier round blocks `first` if it would delay the hooks of `first`, or if its own machine is no longer next.
     """
     if first.stage is Stage.CHECK_BEFORE:
         return rounds

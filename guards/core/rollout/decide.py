@@ -93,8 +93,8 @@ def _judge(poll: Poll, scope: Scope) -> Verdict:
 def _may_be_scaling(poll: Poll) -> bool:
     """Return whether a change of `replicas` could explain why a pool has extra machines or is deleting some.
 
-    Machines are listed at every poll, but pool objects are cached. The run can therefore see the effect of scaling
-    before it sees the new `replicas` value.
+    The run may see the machines change before it sees the new `replicas`, because it lists Machines at every poll but
+    caches pool objects.
     """
     idle = (pool for pool in poll.snapshot.pools if not is_replacing(poll, pool))
     shrinking = any(m.deleting_since is not None for pool in idle for m in poll.snapshot.machines_in(pool))

@@ -70,9 +70,9 @@ def preflight(poll: Poll, ledger: LeaseState, newer_run: str | None, holder: str
 
 
 def _is_within_budget(poll: Poll) -> bool:
-    """Return whether no machine has failed and no unavailability budget is exceeded.
+    """Return whether all unavailability budgets are met and no machine has failed.
 
-    Only then may preflight end this run early and leave the rollout to a newer run.
+    Preflight requires this before it ends a run that a newer run has superseded.
     """
     failed = any(_has_failed(machine, poll) for machine in poll.machines)
     return not failed and not any(violations(poll)) and all(map(_is_on_the_way, budgets(poll)))
@@ -179,9 +179,10 @@ def _is_growing(counts: Counts, poll: Poll, ledger: LeaseState) -> bool:
 
 
 def _is_at_rest(poll: Poll) -> bool:
-    """Return whether the run has nothing to do: its pools exist, and none of them needs a rollout.
+    """Return whether the run has nothing to do.
 
-    In addition, the control plane must not have more machines down than the unavailability budget allows.
+    That is so if its pools exist, none of them needs a rollout, and the control plane is within its unavailability
+    budget.
     """
     scopes = poll.scopes_with_pools
     if not scopes or (Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes):
@@ -220,8 +221,8 @@ def _at_rest(poll: Poll, where: str, ledger: LeaseState) -> Result | None:
 def _down_at_rest(poll: Poll, seen: str, ledger: LeaseState) -> Result | None:
     """Return the preflight result for a cluster in which no machine is outdated, but some are down or missing.
 
-    If a machine has failed, the run fails too, because there is no rollout that would replace that machine. None means
-    that the run should start, and monitor the machines until Cluster API has brought them up.
+    A failed machine fails the run, because no rollout would replace it. Return None if the run should start and monitor
+    the machines until they are up.
     """
     if any(_has_failed(machine, poll) for machine in poll.machines):
         return _end(Decision.UNHEALTHY, f"{seen}; {_repair(poll)}", Exit.REFUSED)

@@ -22,8 +22,9 @@ class Need(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ControlPlaneGeneration:
-    """One `metadata.generation` of a control plane, with the data needed to decide whether it should have started a
-    run.
+    """One `metadata.generation` of a control plane.
+
+    The periodic resync uses it to detect a spec change that never triggered a run.
     """
 
     namespace: str

@@ -68,7 +68,8 @@ class Standby:
 def note_suspend(memory: RunState, approval: Approval | None, *, suspended: bool) -> RunState:
     """Record in the run state whether a user has suspended the whole Workflow while an approval is pending.
 
-    When that user resumes the Workflow, Argo also completes the approval step. That must not count as an approval.
+    Resuming the Workflow also completes Argo's approval step. This record keeps such a resume from being mistaken for
+    an approval.
     """
     if approval is None or not approval.pending:
         return memory
@@ -89,10 +90,8 @@ def checked(approval: Approval | None, memory: RunState) -> Approval | None:
 def while_waiting(poll: Poll, step: Scope) -> Poll:
     """Record in the run state what the run is waiting for, and since when.
 
-    The `wait` step calls this at each poll. All the time spent in that step counts as waiting time.
-
-    If the run is blocked by a problem, rather than by a planned delay such as a soak, also record when the problem
-    began. An operator is alerted if it lasts.
+    The `wait` step calls this at each poll, and all its time counts as waiting. If the cause is a problem and not a
+    planned delay, also record when it began, so that an operator is alerted if it lasts.
     """
     before, after = poll.memory, with_waits(poll, step)
     held_since = after.memory.held_since
@@ -126,11 +125,11 @@ def _approval_has_ended(_look: Poll, standby: Standby) -> Iterator[str]:
 
 
 def _other_approval_is_needed(poll: Poll, standby: Standby) -> Iterator[str]:
-    """Yield a reason to stop waiting if the requested approval is no longer needed, or if a different approval is
-    needed.
+    """Yield a reason to stop waiting if the run now needs a different approval from the one it requested, or none at
+    all.
 
-    Yield nothing while a machine flaps between Ready and not Ready. Each flap changes which pool is next, so the `wait`
-    step would keep restarting.
+    Yield nothing while a machine flaps between Ready and not Ready. Each flap changes which pool rolls out next, and
+    would restart the `wait` step.
     """
     found, asked = only_waits(poll, standby.step), standby.approval.key if standby.approval else ""
     needed = next((each for each in found if each.rule == "approval"), None)
@@ -157,8 +156,8 @@ REASONS_TO_ROLL: tuple[Callable[[Poll, Standby], Iterator[str]], ...] = (
 )
 """The functions that yield reasons to end the `wait` step and continue the rollout.
 
-While any such reason applies, the rollout step must not return to the `wait` step for the same delay. The `wait` step
-would end at once, and the run would alternate between the two steps forever.
+While one of these reasons holds, the rollout step must not start the same wait again, or the run would loop between the
+two steps forever.
 """
 
 
@@ -204,7 +203,7 @@ def _is_blocked(poll: Poll) -> bool:
     """Return whether the run must keep waiting because of a problem that may be temporary, such as a paused pool or an
     API outage.
 
-    The preflight checks run again after the `wait` step, and they would fail the run while the problem lasts.
+    If the run continued now, it would repeat its preflight checks and fail.
     """
     return (
         any(violations(poll)) or any(budget_left(poll)) or bool(poll.blocking_pauses) or is_unreachable(poll.snapshot)

@@ -23,9 +23,9 @@ from guards.kube.ports import Object
 T = TypeVar("T")
 
 SHORTEST_SECRET = 8
-"""The minimum length in bytes of a credential to redact.
+"""The minimum length in bytes of a credential that is redacted.
 
-A shorter string is no real one, and would match ordinary text.
+Real credentials are longer, and redacting a shorter string would also hide ordinary text.
 """
 
 _USER_AGENT = "capi-rollout"
@@ -151,10 +151,7 @@ class Calls:
             self._away_until = max(self._away_until, self.clock.monotonic() + wish)
 
     def _timed(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
-        """Send one read request, and use the response's `Date` header to update the estimate of the API server's time.
-
-        Write requests do not need that estimate, so they do not use this method.
-        """
+        """Send one read request, and update the estimate of the API server's time from the response's `Date` header."""
         sent = self.clock.monotonic()
         answer = self._exchange(method, path, body, budget)
         if answer.status < 500:  # a 5xx may come from a proxy, which has its own clock

@@ -21,8 +21,8 @@ def steady() -> float:
 class ServerClock:
     """A UTC clock that is set once, from the API server's first response, and then advances monotonically.
 
-    The API server's current time is `now() + server_ahead()`. That sum can jump, and code that compares timestamps with
-    it must cope. The server's clock may drift or be set, and servers with different clocks may share one address.
+    The API server's own time is `now() + server_ahead()`, and callers must expect it to jump. A server's clock may
+    drift or be set, and servers with different clocks may share one address.
     """
 
     def __init__(self, monotonic: Callable[[], float] = steady, wall: Callable[[], float] = time.time) -> None:

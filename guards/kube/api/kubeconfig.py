@@ -27,7 +27,10 @@ if TYPE_CHECKING:
     from kubernetes.client import Configuration
 
 EXPIRY_MARGIN = 5.0
-"""The seconds before expiry at which a plugin's token is renewed, because a write that gets a 401 is not retried."""
+"""How many seconds before its expiry a credential plugin's token is renewed.
+
+A write that fails because of an expired token (401) is not retried.
+"""
 
 
 def from_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:

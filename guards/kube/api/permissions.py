@@ -65,9 +65,8 @@ def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
 def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
     """Return whether this Cluster is missing from the config file, judging by the caller's RBAC permissions.
 
-    The generated Role grants access to a Cluster's Lease only if the config file lists that Cluster. So the Cluster is
-    missing if the caller may create Leases in the namespace but may not access this Cluster's Lease. A Cluster in
-    enforce mode is always listed.
+    The generated Role grants access only to the Leases of listed Clusters. Return True if the caller may create Leases
+    but may not access this Cluster's. In enforce mode, always return False.
     """
     namespace, name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
     if parameters.enforce or any(cluster.allowed(v, LEASE.group, LEASE.plural, namespace, name) for v in LEASE_NAMED):

@@ -14,7 +14,7 @@ GROUP = "authorization.k8s.io/v1"
 class Reviews:
     """A client that asks the API server whether the caller, or a ServiceAccount (`namespace:name`), has a permission.
 
-    Only a human operator's credentials may ask about a ServiceAccount.
+    Asking about a ServiceAccount requires a human operator's credentials.
     """
 
     calls: Calls

@@ -85,8 +85,9 @@ class Transport:
     def stream(
         self, url: str, headers: dict[str, str], *, seconds: float
     ) -> "Iterator[tuple[Response, Iterator[bytes]]]":
-        """Send a GET and yield its response, with an empty body, and an iterator of body chunks,
-        for at most `seconds`.
+        """Send a GET request that may stream for at most `seconds`.
+
+        Yield a pair: the response without its body, and an iterator over the body's chunks.
         """
         with self._exchange(partial(self._request, "GET", url, headers, None), read=seconds, total=seconds) as response:
             yield Response(response.status, response.headers, b""), iter(lambda: response.read1(_PIECE), b"")
@@ -187,7 +188,10 @@ class Transport:
             brake.close()
 
     def _hang_up(self) -> None:
-        """Shut the socket down. Closing the original handle would not disconnect it while the duplicate is open."""
+        """Disconnect from the server by shutting the socket down.
+
+        Just closing the socket would not be enough, because this object holds a second file descriptor for it.
+        """
         if self._brake is not None:
             with suppress(OSError):  # closed already
                 self._brake.shutdown(socket.SHUT_RDWR)

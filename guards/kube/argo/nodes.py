@@ -47,10 +47,10 @@ def queue_nodes(nodes: Iterable[Object]) -> list[Object]:
 
 
 def read_steps(workflow: Object) -> list[Step]:
-    """Return the result of each of the Workflow's steps, oldest first.
+    """Return the latest result of each of the Workflow's steps, oldest first.
 
-    A step that ran more than once appears only with its last result. A repeated `preflight` step counts as a fresh
-    start, so the results before it are dropped. If it covered only the workers, the control plane's results are kept.
+    If `preflight` runs again, the results before it are dropped. A `preflight` for the workers alone does not drop the
+    control plane's results.
     """
     found: list[Step] = []
     for name, nodes in executions(workflow):

@@ -18,10 +18,10 @@ TRIES = 3
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
     """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
 
-    While it runs, the step reports an estimate such as 3/20 pods. Once it has finished, Argo would count all 20 as
-    done, even those that never ran.
+    A running step reports an estimate such as 3/20 pods. If that stayed, Argo would count all 20 as done, even those
+    that never ran.
 
-    Argo's progress file cannot be used for this: Argo's sidecar reports it only once a minute, and not when the step
+    Writing to Argo's progress file would not work: Argo's sidecar reports it only once a minute, and not when the step
     ends.
     """
     with suppress(KubeError):

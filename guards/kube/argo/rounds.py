@@ -30,7 +30,7 @@ _IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
 def is_referenced(node: Object) -> bool:
     """Return whether the Argo node is part of a hook that calls a user's template through `templateRef`.
 
-    The user's templates may have the same names as this project's.
+    Template names cannot show this, because a user's template may have the same name as one of this project's.
     """
     return bool(_IN_REFERENCE.search(text(node, "name")))
 
@@ -60,9 +60,7 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 
 def shown(nodes: Object) -> int:
-    """Return the sequence number of the latest machine replacement that is displayed in the Argo
-    UI, or 0 if none is.
-    """
+    """Return the number of the latest machine replacement that the Argo UI displays, or 0 if it displays none."""
     chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
 
@@ -76,11 +74,10 @@ def pools_shown(nodes: Object) -> list[str]:
 
 
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
-    """Return the Argo node of the `control-plane` or `workers` step, whichever `step` names. Empty until Argo has
-    stored it.
+    """Return the Argo node of `step` (`control-plane` or `workers`). Empty until Argo has stored it.
 
-    The step can occur several times in a Workflow, each time in parallel with a loop that runs the machines' hooks and
-    displays their progress. `sequence` is the `id` input of that loop, and selects which occurrence to return.
+    A Workflow can run this step several times, each time beside its own loop of per-machine steps. `sequence` is the
+    `id` input of the loop beside the wanted step.
     """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
     beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")

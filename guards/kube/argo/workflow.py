@@ -28,10 +28,10 @@ If they are not recorded by then, the run's outcome is unknown.
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
 _OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
-"""Matches the names of the Argo nodes of the exit handler, and of the steps that run hooks and display progress.
+"""Matches the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
 
-These nodes are skipped when searching for a failed custom step that the user added to the Workflow. A failed hook or
-progress step is already handled by the `control-plane` or `workers` step.
+These are the exit handler, and the steps that run hooks and display progress. Failures of hook and progress steps are
+handled by the `control-plane` or `workers` step.
 """
 _GOOD = ("Succeeded", "Skipped", "Omitted")
 _DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
@@ -155,10 +155,10 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
 
 
 def _of_finished(steps: list[Step]) -> Result | None:
-    """Return the result of a run in which no step has failed, or None if the run has not executed all its steps.
+    """Return the result of a run in which no step has failed, or None if steps are still missing.
 
-    A run may repeat `preflight` after the `control-plane` step. If that finds the workers up to date, the run counts as
-    complete without a `workers` step.
+    The `workers` step is not needed if a second `preflight`, after the `control-plane` step, finds the workers up to
+    date.
     """
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:

@@ -43,8 +43,8 @@ class Infrastructure:
     def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
-        `named` holds references to the infrastructure machines. For a reference with an empty name, this only checks
-        that objects of its kind can be read.
+        `named` holds references to the infrastructure machines. Pass a reference without a name to test only whether
+        its kind can be read.
         """
         found: Origins = {}
         reasons = []

@@ -1,4 +1,7 @@
-"""A cache of parsed lists, kept until a kind is marked as changed. Unchanged objects are not parsed again."""
+"""A cache of parsed Kubernetes objects by kind. A kind stays cached until the caller invalidates it.
+
+When the kind is listed again, only the objects that have changed are parsed.
+"""
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -36,7 +39,7 @@ class Listings:
             self._seen.pop(kind, None)
 
     def once(self, kind: Kind, read: Callable[[], T]) -> T:
-        """Return the cached value for the kind, calling `read` if there is none."""
+        """Return the cached result for this Kubernetes kind. On a cache miss, call `read` and cache its result."""
         if kind not in self._seen:
             self._seen[kind] = read()
         value: T = self._seen[kind]

@@ -14,11 +14,10 @@ from guards.kube.ports import ManagementCluster, Object
 def machine_events(
     cluster: ManagementCluster, namespace: str, adapter: Adapter, machines: Iterable[MachineRow]
 ) -> dict[str, MachineEvent] | None:
-    """Return the newest Kubernetes Event in which the provider explains why it delays a control-plane Machine's
-    deletion, by Machine name.
+    """Return, for each control-plane Machine, the provider's newest Kubernetes Event about why its deletion is delayed.
 
-    Return None if listing Events is not allowed. No request is sent if no Machine's state needs such an explanation.
-    Raises KubeError.
+    The keys are Machine names. No request is sent unless some Machine needs an explanation. Return None if listing them
+    is forbidden. Raises KubeError.
     """
     asked = {(m.uid, reason): m.name for m in machines if m.member and (reason := adapter.explaining_event(m.member))}
     if not asked:

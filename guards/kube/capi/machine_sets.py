@@ -1,8 +1,8 @@
 """Determine a MachineDeployment's current MachineSet. The machines of all other sets are outdated.
 
-This follows Cluster API's `FindNewAndOldMachineSets`. The candidates are the sets whose template equals the
-deployment's and that are not older than a past `rollout.after`. The one with the most replicas wins, then the oldest,
-then by name.
+This follows Cluster API's `FindNewAndOldMachineSets`. The current set must have the deployment's template. Once the
+time `rollout.after` has passed, sets created before it are ruled out. If several sets qualify, the one with the most
+replicas wins, then the oldest, then the first by name.
 """
 
 from collections.abc import Collection, Iterable, Mapping

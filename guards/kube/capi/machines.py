@@ -46,10 +46,10 @@ UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
 
 FIRST_RECONCILE = timedelta(minutes=1)
-"""The time that Cluster API is assumed to need to set a new Machine's conditions for the first time.
+"""How long Cluster API may take to set a new Machine's initial conditions.
 
-If a condition's last transition is more than this after the Machine's creation, the condition may have had another
-value before.
+A transition within this time is assumed to be the initial value. A later one may be a real change, such as the end of a
+pause.
 """
 
 LONGEST_DELETION = 600
@@ -192,13 +192,12 @@ def _sight(item: Object, where: tuple[str, ...]) -> Sight:
 
 
 def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """Return whether each readiness gate of a control-plane Machine is either True, or Unknown because of a failed
-    connection.
+    """Return whether a control-plane Machine's readiness gates are all True, except any that are Unknown because of a
+    failed connection.
 
-    A single failed connection to etcd makes KubeadmControlPlane set a readiness gate of every Machine to Unknown.
-
-    The result stays True once all gates have recovered. The Ready condition can still be Unknown for a moment then,
-    because a different controller computes it.
+    One failed connection to etcd makes KubeadmControlPlane set a gate of every Machine to Unknown. Gates that are all
+    True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
+    recover.
     """
     gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
     unmet = (each for each in gates if each.status is not Ready.TRUE)
@@ -278,8 +277,8 @@ def _is_silent(node: Condition) -> bool:
 def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
     """Yield the reasons not to reboot or delete the Machine.
 
-    One is an annotation or condition that an operator or a MachineHealthCheck has set. Another is a Ready Node: the
-    Machine may then be unready because of a full disk, or a readiness gate that waits for storage.
+    For example, an operator or a MachineHealthCheck has marked it with an annotation or condition. A Ready Node is also
+    a reason, because the problem is then elsewhere, such as a full disk or a readiness gate that waits for storage.
     """
     where = NEW[version]
     for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):

@@ -58,9 +58,9 @@ class Observer:
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
     pace: Pace = field(init=False)
-    """The rate limiter for polls that watch events trigger.
+    """The rate limiter for polls that are triggered by watch events.
 
-    It is reset whenever a machine makes progress, which allows a full burst of requests again.
+    Its burst allowance is refilled whenever a machine makes progress.
     """
     _whole_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
@@ -71,9 +71,9 @@ class Observer:
     plane once a control-plane machine is down.
     """
     _workers: frozenset[str] = frozenset()
-    """The UIDs of the worker Machines that were not being deleted at the last poll.
+    """The UIDs of the worker Machines at the last poll, except those being deleted.
 
-    If one of them has since begun deleting or is gone, the MachineSets and MachineDeployments are listed again.
+    When one of them starts deleting or disappears, the MachineSets and MachineDeployments are listed again.
     """
     _denied: str = ""
     """A message with the API error that prevented reading the pools outside this run's scope, such as the workers in a
@@ -82,9 +82,9 @@ class Observer:
     Empty if there was no such error.
     """
     _adapter: Adapter | None = None
-    """The parser for the control-plane provider, as detected at the last read of the control-plane object.
+    """The adapter for the control-plane provider that was last detected. The next poll tries it first.
 
-    The next poll tries this parser first. It is forgotten whenever a poll lists all objects again.
+    It is reset whenever a poll lists all objects again.
     """
     _generation: int | None = None
     """The control plane's generation at the last poll."""
@@ -133,8 +133,8 @@ class Observer:
     def _rows(self) -> Rows:
         """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.
 
-        Once a machine outside those pools is deleting or not Ready, read all pools. This run has to monitor that
-        machine too, because any other run for the cluster is queued behind this one.
+        Once a machine in any other pool is deleting or not Ready, read all pools. No other run can monitor that
+        machine, because a cluster has only one active run at a time.
         """
         ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
         found = self._rows_of(ours)
@@ -221,11 +221,10 @@ class Observer:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
     def _with_origins(self, seen: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
-        """Return `seen`, the objects read in this poll, with details added about how each control-plane machine was
-        created.
+        """Return the polled objects `seen`, plus each control-plane machine's infrastructure template and bootstrap
+        config.
 
-        The details are the machine's infrastructure template and its bootstrap config. Machines that are being deleted
-        are skipped.
+        Machines that are being deleted are skipped.
         """
         if not adapter.compares_origins:
             return seen

@@ -74,12 +74,12 @@ class PoolRow:
     """
     rollout_after: datetime | None = None
     min_ready: timedelta = timedelta(0)
-    """MachineDeployment: its `minReadySeconds`."""
+    """The pool's `minReadySeconds`. Set only for a MachineDeployment."""
     gates: bool = False
     """Whether the machines have readiness gates. Set only for a MachineDeployment."""
     deletion_order: str = ""
     skipped_checks: tuple[str, ...] = ()
-    """MachineDeployment: the preflight checks that Cluster API skips before creating a machine."""
+    """For a MachineDeployment, the preflight checks that Cluster API skips when it creates a machine."""
     blocked: str = ""
     """The controller's reported reason for being unable to create or remove the next Machine."""
     topology_name: str = ""
@@ -87,7 +87,7 @@ class PoolRow:
     state: State = NO_STATE
     """For a control plane, the provider-specific state, as parsed by that provider's adapter."""
     api_version: str = ""
-    """Control plane: the API version, which together with `kind` identifies the adapter."""
+    """For a control plane, its API version. The version and `kind` determine which provider adapter reads it."""
 
 
 def cluster_row(item: Object, version: str) -> ClusterFacts:

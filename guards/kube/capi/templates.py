@@ -26,8 +26,8 @@ SHOWN = 8
 class Fingerprints:
     """A hash of each field of a TalosConfigSpec, used to compare specs without keeping their secrets.
 
-    Two instances compare as the Talos provider compares the specs, except that an empty field equals an absent one
-    here. The attribute `empty` lists the empty fields, so that callers can still detect that difference.
+    Equality ignores the difference between an empty field and an absent one. The Talos provider does not ignore it, so
+    `empty` lists the empty fields for callers that need to match the provider.
     """
 
     values: Mapping[str, str]
@@ -61,10 +61,7 @@ def _is_empty(value: Any) -> bool:
 
 
 def _typed(value: Any) -> Any:
-    """Return the value without empty fields, which Go's typed structs treat as absent.
-
-    List elements keep their places.
-    """
+    """Return the value without empty fields, which Go's typed structs treat as absent. Empty list elements are kept."""
     if isinstance(value, dict):
         fields = {key: _typed(entry) for key, entry in value.items()}
         return {key: entry for key, entry in fields.items() if not _is_empty(entry)}

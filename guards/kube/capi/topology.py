@@ -59,11 +59,10 @@ def topology_name(deployment: Object) -> str:
 
 
 def pending_for_control_plane(topology: Topology | None, version: str) -> str:
-    """Return a message if the control plane is still waiting to be given its next Kubernetes version, or else "".
+    """Return a message if the topology controller has yet to set the control plane's next Kubernetes version, else "".
 
-    Cluster API's topology controller sets that version. In an upgrade across several minor versions, it sets each
-    intermediate version in turn. A control plane at the current intermediate version does not count as waiting, because
-    the workers may have to catch up first.
+    An upgrade across several minor versions goes through intermediate versions. At the current intermediate version the
+    result is "" too, because the workers may have to catch up first.
     """
     if topology is None or version in (topology.version, topology.step):
         return ""

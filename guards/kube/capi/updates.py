@@ -22,7 +22,7 @@ _SAME_RECONCILE = timedelta(seconds=1)
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """The state of an in-place update, for a Machine's fields `updating`, `update_failed` and `update_changed_at`."""
+    """The state of a Machine's in-place update, including whether it has failed and when it last started or ended."""
 
     state: str
     failed: bool
@@ -74,11 +74,11 @@ def old_kubelet(item: Object) -> str:
 def sources(machine_set: Object) -> tuple[str, ...]:
     """Return the names of the old MachineSets whose Machines are moving to a new set for an in-place update.
 
-    The names come from two annotations of `machine_set`. If it has the move-to annotation, it is such an old set
-    itself. Its receive-from annotation lists other old sets.
+    These are the sets listed in the receive-from annotation of `machine_set`, plus `machine_set` itself if it has the
+    move-to annotation.
 
-    Both are needed, because the gate can block the move-to annotation: Cluster API writes it in the same request that
-    scales down the old set. The gate does not block the receive-from annotation.
+    The move-to annotation alone is not enough. Cluster API writes it in the request that scales down the old set, which
+    the gate may reject. The gate never rejects the receive-from annotation.
     """
     own = (machine_set["metadata"]["name"],) if annotation(machine_set, _MOVES_TO) else ()
     return (*own, *_listed(machine_set, _RECEIVES_FROM))

@@ -48,9 +48,10 @@ def _adapter(what: Any) -> TypeAdapter[Any]:
 
 
 def annotations(ledger: LeaseState) -> dict[str, str | None]:
-    """Return the annotation values for the state, within LIMIT for any cluster size.
+    """Return the Lease annotations that store this state. Their total size stays within LIMIT, however large the
+    cluster is.
 
-    None means to remove the annotation.
+    A value of None means that the annotation must be removed.
     """
     found = _annotations(ledger)
     if _size(found) > LIMIT and ledger.progress is not None:

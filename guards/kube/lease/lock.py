@@ -1,9 +1,10 @@
-"""A per-cluster lock: a Lease in the Cluster's namespace that one Workflow holds at a time, with state in its
-annotations.
+"""A per-cluster lock: a Lease in the Cluster's namespace that one Workflow holds at a time.
 
-Runs also queue on an Argo mutex, which makes the queue visible. That alone is not enough: the mutex exists only in the
-Argo controller's memory, and does not stop a leftover pod of an earlier run. Every write to the Lease is a
-compare-and-swap on its resourceVersion, so only the holder can record a reboot or delete.
+Its annotations store state. Every write is a compare-and-swap on the resourceVersion, so only the holder can record a
+reboot or delete.
+
+Runs also queue on an Argo mutex, which makes the queue visible. The mutex cannot replace the Lease: it exists only in
+the Argo controller's memory, and does not stop a leftover pod of an earlier run.
 """
 
 from dataclasses import dataclass, replace
@@ -98,9 +99,8 @@ class LeaseLock:
 
         `first_pod` is true in the run's first pod. A run that has never held the Lease may wait and try again.
 
-        A run never regains a Lease that it held and that was then deleted or taken by another run. It cannot know what
-        happened in the meantime. Creating a new, empty Lease would also erase the count of reboots and deletes that
-        limits remediation.
+        A run whose Lease was deleted or taken over never gets it back, because it cannot know what happened meanwhile.
+        Recreating the Lease would also reset the count of reboots and deletes that limits remediation.
         """
         if self.held or self.lost:
             return self.lost
@@ -286,7 +286,7 @@ class LeaseLock:
 def _says_anything(lease: Object) -> bool:
     """Return whether the Lease has a holder or stored state.
 
-    A Lease that a run has used always has one or the other. If it has neither, it was recreated.
+    Every run leaves one of these, so a Lease with neither must have been recreated.
     """
     return bool(text(lease, "spec", "holderIdentity")) or lease_state_of(lease) != LeaseState()
 

@@ -76,7 +76,7 @@ def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitop
 
 
 @pytest.mark.thorough
-def test_overlay_builds_and_needs_no_more_changes_once_the_user_makes_the_edits_that_export_lists(
+def test_overlay_builds_after_the_user_makes_the_manual_edits_that_export_lists(
     site: Site, gitops: Path, kustomize: str
 ) -> None:
     for todo in export(site, gitops).todos:
@@ -202,7 +202,7 @@ images:  # Renovate bumps it
 
 
 @pytest.mark.thorough
-def test_export_fails_if_image_tags_of_kustomization_and_config_differ_unless_asked_to_update_the_tag(
+def test_export_fails_if_the_users_kustomization_pins_a_different_image_tag_than_the_config_file(
     site: Site, gitops: Path
 ) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"

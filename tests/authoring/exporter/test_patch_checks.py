@@ -76,7 +76,7 @@ def real(tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("case", KNOWN)
-def test_known_fatal_patches_are_refused_without_talosctl(case: str, tmp_path: Path) -> None:
+def test_export_rejects_well_known_invalid_talos_patches_even_without_talosctl(case: str, tmp_path: Path) -> None:
     talos, patches, culprit = KNOWN[case]
     assert refused(site_with(tmp_path, patches, talos)) == ([] if culprit is None else [culprit])
 

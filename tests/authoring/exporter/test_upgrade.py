@@ -74,7 +74,7 @@ def test_export_fails_if_upgrading_this_tool_would_change_an_already_exported_ta
 
 
 @pytest.mark.parametrize("case", ["values", "bom"])
-def test_old_config_with_ambiguous_talos_patches_still_loads_but_export_refuses_it(case: str, tmp_path: Path) -> None:
+def test_export_refuses_an_old_config_whose_talos_patches_can_be_read_in_two_ways(case: str, tmp_path: Path) -> None:
     restored(tmp_path, case)
     before, site = everything(tmp_path), Site.load(tmp_path / "rollout.yaml")
     for each in (site, site.model_copy(update={"monitoring": True})):

@@ -55,7 +55,7 @@ def test_unsupported_control_plane_provider_gets_no_rbac_rules_and_no_argo_event
     assert "capi-rollout-sensor" not in {name for name, *_ in rbac.grants(other)}
 
 
-def test_each_control_plane_kind_in_a_namespace_has_its_own_event_source_entry_and_trigger() -> None:
+def test_argo_events_watches_each_control_plane_kind_once_and_has_a_trigger_for_each() -> None:
     sensor, source = (each["spec"] for each in trigger(site({}, KUBEADM, KUBEADM)))
     watched = {name: (each["resource"], each["version"]) for name, each in source["resource"].items()}
     assert watched == {
@@ -77,7 +77,7 @@ def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
     )
 
 
-def test_periodic_resync_template_lists_the_control_plane_kinds_unless_all_clusters_use_talos() -> None:
+def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_does_not_use_talos() -> None:
     def told(site: Site) -> str | None:
         (step,) = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")

@@ -108,7 +108,9 @@ def test_config_validation_rejects_an_invalid_argo_deadline_or_instance_id(site:
 
 
 @pytest.mark.thorough
-def test_everything_that_starts_a_run_has_the_instance_id(rich_site: Site, parsed: Callable[[Site], Documents]) -> None:
+def test_configured_argo_instance_id_is_set_on_every_manifest_that_starts_a_run(
+    rich_site: Site, parsed: Callable[[Site], Documents]
+) -> None:
     documents = [each for file in parsed(with_argo(rich_site, instanceID="platform")).values() for each in file]
     own = [each for each in documents if each.get("kind") in ("WorkflowTemplate", "CronWorkflow")]
     (sensor,) = (each for each in documents if each.get("kind") == "Sensor")

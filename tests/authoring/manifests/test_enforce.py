@@ -97,7 +97,7 @@ def test_worker_pool_rollout_order_defaults_to_their_order_in_the_config(
 
 
 @pytest.mark.parametrize("bad", [{"workerOrder": ["a", "a"]}, {"workerOrder": ["a,b"]}, {"enforce": "false"}])
-def test_config_is_rejected_if_worker_order_or_enforce_has_an_invalid_value(site: Site, bad: dict[str, Any]) -> None:
+def test_invalid_worker_order_or_enforce_setting_raises_a_validation_error(site: Site, bad: dict[str, Any]) -> None:
     with pytest.raises(ValidationError, match=next(iter(bad))):
         with_clusters(site, bad)
 

@@ -66,7 +66,7 @@ def test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds(
 
 
 @pytest.mark.parametrize("change", [{"spec": {"paused": True}}, {"status": None}, {"status": {"phase": "Failed"}}])
-def test_exported_argo_cd_check_reports_a_paused_new_or_failed_machine_deployment_as_healthy(
+def test_exported_argo_cd_check_reports_a_machine_deployment_as_healthy_even_if_paused_or_failed(
     change: Object, ours: dict[str, str]
 ) -> None:
     """Argo CD's built-in check would wait forever or fail the sync, so the control plane would never be applied."""
@@ -108,7 +108,7 @@ CONTROL_PLANE = {
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-def test_talos_control_plane_has_the_expected_argo_cd_health_at_each_stage_of_a_recorded_rollout(
+def test_argo_cd_health_check_rates_a_talos_control_plane_as_progressing_during_its_rollout(
     moment: str, ours: dict[str, str]
 ) -> None:
     status, message = health(ours["TalosControlPlane"], at(moment, CONTROL_PLANES))

@@ -57,7 +57,7 @@ def test_example_manifests_refer_only_to_objects_that_exist_in_the_same_or_an_ea
         assert wave(BY_NAME[reference]) <= wave(document)
 
 
-def test_reference_finder_used_by_these_tests_lists_the_references_of_a_cluster_and_a_machine_deployment() -> None:
+def test_helper_finds_the_object_references_in_a_cluster_and_in_a_machine_deployment() -> None:
     assert references(BY_NAME["Cluster", "homelab"]["spec"]) == [
         ("MetalCluster", "homelab"),
         ("TalosControlPlane", "homelab-control-plane"),

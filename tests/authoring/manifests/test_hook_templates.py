@@ -68,7 +68,7 @@ def test_doubled_braces_and_dollar_signs_in_hook_source_are_preserved(tmp_path: 
     ("body", "code", "result"),
     [("print(values['pool'])", 0, "p\n"), ("return values['a-b']", 0, "1.10\n"), ("raise OSError", 1, "")],
 )
-def test_result_of_a_python_hook_is_its_return_value_or_else_what_it_prints(
+def test_python_hook_can_give_its_result_by_returning_it_or_by_printing_it(
     body: str, code: int, result: str, tmp_path: Path
 ) -> None:
     done = run(mine(tmp_path, f"@script()\ndef hook(**values): {body}", **{"with": {"a-b": "1.10"}}), pool="p")
@@ -198,7 +198,7 @@ def test_hook_function_may_have_parameters_that_are_annotated_as_str_or_have_def
     assert mine(tmp_path, code)
 
 
-def test_hook_parameter_with_default_is_allowed_in_every_phase(tmp_path: Path) -> None:
+def test_hook_function_may_declare_a_parameter_in_any_hook_phase_if_it_has_a_default(tmp_path: Path) -> None:
     code = "@script()\ndef hook(prepared='', outcome=None, **values): pass"
     assert by_name(written(tmp_path, {phase.value: [MINE] for phase in Phase}, code))
 

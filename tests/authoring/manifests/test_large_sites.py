@@ -85,7 +85,7 @@ def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     assert (lost.enforce, lost.max_remediations) == (False, 0)
 
 
-def test_argo_cd_health_script_takes_the_cluster_name_for_its_submit_command_from_the_checked_object() -> None:
+def test_argo_cd_health_script_of_a_large_fleet_reads_the_cluster_name_from_the_checked_object() -> None:
     site = Site.model_validate(fleet(60, spread=True))
     (script,) = (lua for kind, lua in checks(site).items() if kind.name == "MachineDeployment")
     status = {"conditions": [{"type": "RollingOut", "status": "True"}]}

@@ -129,7 +129,7 @@ WINDOWED = LIMITED | {"windows": ("sat 22:00 6h UTC",)}
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("keys", "situations"), [({}, SITUATIONS), (LIMITED, WITH_TWO_SLOTS), (WINDOWED, WITH_WAITS)])
-def test_alerts_fire_exactly_in_the_expected_scenarios(
+def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_other_times(
     promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, keys: dict[str, Any], situations: Any
 ) -> None:
     monitored = parsed(site.model_copy(update={"monitoring": True, **keys}))

@@ -60,7 +60,9 @@ def test_clusters_with_notifications_disabled_need_no_secret(telling: Site) -> N
     assert Site.model_validate(document | {"clusters": quiet, "notify": None}).notify_secrets == ()
 
 
-def test_an_unknown_receiver_is_refused_with_its_line(repository: Any, tmp_path: Any) -> None:
+def test_unknown_receiver_in_the_config_file_raises_an_error_with_its_line_number(
+    repository: Any, tmp_path: Any
+) -> None:
     text = (repository / "rollout.yaml").read_text()
     (tmp_path / "rollout.yaml").write_text(f"{text}notify: {{receiver: ntfi}}\n")
     with pytest.raises(SiteError, match=rf":{len(text.splitlines()) + 1}: notify.receiver: .*one of nobody, ntfy"):

@@ -56,7 +56,7 @@ def test_exported_objects_set_their_namespace_and_kustomizations_do_not(
                 assert document["metadata"]["namespace"]
 
 
-def test_control_plane_has_the_last_sync_wave(files: Any) -> None:
+def test_argo_cd_sync_waves_apply_the_control_plane_after_the_workers(files: Any) -> None:
     waves = {
         document["kind"]: document["metadata"]["annotations"][WAVE]
         for name in ("talos-config-template", "machine-deployment", "talos-control-plane")

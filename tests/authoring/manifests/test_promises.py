@@ -31,7 +31,9 @@ def test_report_step_is_never_retried(template: Template) -> None:
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
-def test_workflow_ends_with_a_one_second_suspend_step_so_that_a_terminated_run_fails(template: Template) -> None:
+def test_workflow_ends_with_a_suspend_step_that_makes_argo_report_a_terminated_run_as_failed(
+    template: Template,
+) -> None:
     gate = steps(template)[-1]
     duration = part(template, gate["template"]).get("suspend", {}).get("duration")
     assert duration == "1s"
@@ -70,7 +72,7 @@ def test_decision_output_of_the_preflight_step_has_the_default_value_unknown(tem
     assert decision["valueFrom"].get("default") == "unknown"
 
 
-def test_argo_when_expressions_never_refer_directly_to_a_step_output_because_it_may_be_missing(
+def test_argo_when_expressions_never_refer_directly_to_a_step_output(
     template: Template,
 ) -> None:
     """A `when` condition must not refer directly to a step output: if that is missing, Argo retries forever (observed
@@ -120,7 +122,7 @@ def test_steps_receive_parameters_through_the_argo_script_source_and_never_on_th
     )
 
 
-def test_argo_template_tags_appear_only_in_allowed_fields(template: Template) -> None:
+def test_argo_template_tags_appear_only_in_a_fixed_set_of_fields_such_as_value_and_when(template: Template) -> None:
     allowed = {"value", "when", "source", "annotations", "labels", "mutexes"}
     others = {path[-2:] for path, text in texts(template) if "{{" in text and not allowed & set(path)}
     assert others == {("valueFrom", "default"), ("withSequence", "end")}, "the number of rounds"
@@ -204,7 +206,7 @@ def test_runs_are_labelled_with_cluster_namespace_and_scope(template: Template) 
     assert {"workflows.argoproj.io/title", "workflows.argoproj.io/description"} == set(spec.get("annotations", {}))
 
 
-def test_step_display_names_match_the_allowed_format(template: Template) -> None:
+def test_step_display_names_are_short_and_contain_only_letters_digits_dots_and_hyphens(template: Template) -> None:
     key = "workflows.argoproj.io/display-name"
     shown = [part(template, verb).get("annotations", {}).get(key, "") for verb in VERBS]
     assert all(re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9.-]{0,61}[A-Za-z0-9]", name) for name in shown)

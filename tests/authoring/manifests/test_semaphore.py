@@ -27,7 +27,7 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
-def test_run_holds_the_fleet_semaphore_while_it_rolls_out_but_not_while_it_waits_for_approval_or_checks(
+def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_suspended(
     scope: str, more: dict[str, Any]
 ) -> None:
     """The variant with health checks also gets a wait step, because such a run can be suspended to release the
@@ -53,7 +53,7 @@ def test_no_semaphore_is_exported_without_max_concurrent_clusters() -> None:
 
 
 @pytest.mark.parametrize("keys", [{"enforce": False, "maxConcurrentClusters": 2}, {"maxConcurrentClusters": 0}])
-def test_max_concurrent_clusters_is_rejected_if_it_is_zero_or_enforce_mode_is_off(
+def test_config_fails_to_load_if_max_concurrent_clusters_is_zero_or_is_set_without_enforce_mode(
     tmp_path: Path, keys: dict[str, Any]
 ) -> None:
     path = tmp_path / "rollout.yaml"

@@ -62,7 +62,7 @@ def test_every_pod_names_its_service_account(built: Template) -> None:
         assert pod["serviceAccountName"] in ({"capi-rollout-hook"} if pod["name"].startswith("hook-") else ours)
 
 
-def test_semaphore_for_max_concurrent_clusters_is_set_only_on_the_two_queue_templates(
+def test_max_concurrent_clusters_semaphore_is_set_on_the_queue_steps_and_not_on_the_whole_workflow(
     configured: Site, built: Template
 ) -> None:
     holders = [each["name"] for each in built["spec"]["templates"] if "synchronization" in each]
@@ -85,7 +85,7 @@ def test_all_step_templates_declare_the_same_input_parameters_as_the_preflight_t
     assert all(each["inputs"] == part(built, "preflight")["inputs"] for each in pods)
 
 
-def test_in_watch_mode_each_step_has_the_same_name_as_its_argo_template_and_takes_no_arguments(
+def test_watch_mode_steps_are_named_after_their_argo_templates_and_take_no_arguments(
     watch_site: Site,
 ) -> None:
     built = build(watch_site)

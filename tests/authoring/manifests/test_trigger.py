@@ -169,7 +169,9 @@ def test_argo_events_sensor_and_periodic_resync_create_identical_workflows(senso
     assert made == triggered_run(name, "argo", values)
 
 
-def test_triggered_run_has_template_labels_and_annotations_from_creation(template: dict[str, Any]) -> None:
+def test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines(
+    template: dict[str, Any],
+) -> None:
     """Argo does not apply workflowMetadata to a queued Workflow, so the trigger must set the same labels and
     annotations itself.
     """

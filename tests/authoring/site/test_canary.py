@@ -71,7 +71,7 @@ def test_pool_setting_overrides_cluster_and_cluster_overrides_top_level(tmp_path
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})
 
 
-def test_configuring_a_soak_time_moves_the_run_deadline_from_argo_to_the_step_pods(
+def test_step_pods_enforce_the_run_deadline_instead_of_argo_if_a_soak_time_is_configured(
     tmp_path: Path,
 ) -> None:
     plain = build(written(tmp_path, site="enforce: true"))

@@ -120,7 +120,9 @@ def test_pod_template_scheduling_and_resources_apply_to_workflow_pods(build: Any
 
 
 @pytest.mark.parametrize("case", MISTAKES)
-def test_invalid_parameters_or_pod_template_are_rejected_on_load(case: str, written: Any) -> None:
+def test_config_file_with_invalid_run_parameters_or_an_invalid_pod_template_fails_to_load(
+    case: str, written: Any
+) -> None:
     text, expected = MISTAKES[case]
     with pytest.raises(SiteError) as caught:
         load(written(text))

@@ -156,7 +156,7 @@ GRANTS_TOO_MUCH = {
 
 
 @pytest.mark.parametrize("case", GRANTS_TOO_MUCH)
-def test_config_fails_to_load_if_its_infrastructure_group_or_kind_is_not_of_an_infrastructure_provider(
+def test_config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind(
     case: str, refused: Callable[[Callable[[Any], Any]], str]
 ) -> None:
     group, kind = GRANTS_TOO_MUCH[case]

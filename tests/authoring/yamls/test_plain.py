@@ -30,7 +30,7 @@ AMBIGUOUS = (
 
 
 @pytest.mark.parametrize("text", AMBIGUOUS)
-def test_text_that_could_be_read_as_something_else_is_quoted(text: str) -> None:
+def test_strings_that_yaml_could_misread_such_as_yes_or_0755_are_dumped_with_quotes(text: str) -> None:
     assert yamls.dump({"key": text}) == f'key: "{text}"\n'
 
 

@@ -39,7 +39,7 @@ def resume(server: Server, run: Run) -> None:
     server.ask(f"workflows/{run.namespace}/{run.name}/resume", "PUT", {})
 
 
-def test_run_with_a_soak_and_an_approval_completes_although_its_pods_are_killed_while_it_waits(
+def test_run_succeeds_even_if_its_pods_are_killed_while_it_waits_for_soak_time_or_approval(
     new_lab: NewLab, server: Server
 ) -> None:
     settings = {"soak": f"{SOAK}s", "approval": {"afterFirstMachine": True}, "argo": {"deadline": f"{DEADLINE}s"}}

@@ -95,7 +95,7 @@ def test_burst_of_twenty_commits_ends_the_run_and_a_new_run_completes_the_rollou
     assert (lab.available(CP, 21), lab.available(WEB, 21)) == (3, 2)
 
 
-def test_workers_only_run_fails_if_the_control_plane_spec_changes_so_that_the_next_run_can_start(
+def test_workers_only_run_fails_and_lets_the_queued_run_start_when_the_control_plane_spec_changes(
     new_lab: NewLab,
 ) -> None:
     """The workers run must release the mutex to the run that is queued behind it."""

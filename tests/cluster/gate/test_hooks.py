@@ -68,7 +68,9 @@ def test_hooks_run_before_and_after_each_machine(new_lab: NewLab) -> None:
 
 @pytest.mark.deep
 @pytest.mark.cluster("events")
-def test_triggered_run_executes_hooks_exported_by_an_installed_wheel(new_lab: NewLab, tmp_path: Path) -> None:
+def test_triggered_run_executes_hooks_if_the_cli_that_exported_them_was_installed_from_a_wheel(
+    new_lab: NewLab, tmp_path: Path
+) -> None:
     with network.outside():
         programs = install_wheel(tmp_path)
 
@@ -163,7 +165,7 @@ def test_before_machine_hook_runs_again_when_the_predicted_worker_changes(new_la
 
 
 @pytest.mark.deep
-def test_hooks_receive_the_run_outcome_and_earlier_hook_results_after_a_stop_terminate_or_retry(
+def test_after_rollout_hook_is_told_whether_the_run_was_stopped_or_failed(
     new_lab: NewLab,
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks())

@@ -66,7 +66,7 @@ def test_failed_in_place_update_affects_only_one_machine_and_is_reported(new_lab
     assert lab.seen.violations() == []
 
 
-def test_in_place_update_that_keeps_the_old_kubelet_version_times_out(new_lab: NewLab) -> None:
+def test_run_times_out_if_the_kubelet_still_has_its_old_version_after_an_in_place_update(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     with updating_in_place(lab):
         lab.commit(1, WEB)

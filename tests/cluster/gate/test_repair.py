@@ -14,7 +14,7 @@ def wait_for_replacement(lab: Lab, pool: str, machine: str) -> None:
     wait_for(f"{machine} to be replaced", lambda: machine not in lab.machines(pool) and not lab.seen.down)
 
 
-def test_gate_allows_scaling_and_replacing_unhealthy_machines_while_no_workflow_is_running(new_lab: NewLab) -> None:
+def test_gate_does_not_block_scaling_or_machine_repairs_while_no_workflow_is_running(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 2})
     lab.change(WEB, {"replicas": 4})
     wait_for("scaling up", lambda: lab.available(WEB, 0) == 4)

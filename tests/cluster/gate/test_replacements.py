@@ -108,7 +108,7 @@ def test_control_plane_upgrade_waits_for_a_draining_worker_to_be_deleted_and_the
 
 
 @pytest.mark.deep
-def test_failing_check_does_not_block_removing_a_never_ready_new_machine_after_a_git_revert(
+def test_new_machine_that_was_never_ready_can_be_removed_even_while_a_health_check_fails(
     new_lab: NewLab,
 ) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=CHECKED)

@@ -68,7 +68,7 @@ def test_each_removal_is_attributed_to_a_permit_an_override_or_neither(
     assert [each.authority for each in replay(*changes).departures] == authorities
 
 
-def test_replay_of_watch_events_detects_a_missing_permit_an_exceeded_budget_and_a_wrong_pool_order() -> None:
+def test_rollout_checker_detects_a_missing_permit_an_exceeded_budget_and_a_wrong_pool_order() -> None:
     assert replay(W_LEAVES, gate(FOR_C), C_LEAVES).violations(order=("cp", "workers")) == [
         "unpermitted: w",
         "budget: 2 machines were down at once",

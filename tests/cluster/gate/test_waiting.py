@@ -73,7 +73,7 @@ def test_waiting_run_ends_as_superseded_when_a_control_plane_commit_triggers_a_n
 
 
 @pytest.mark.deep
-def test_resuming_a_manual_suspend_does_not_count_as_approval(new_lab: NewLab) -> None:
+def test_resuming_a_manually_suspended_run_does_not_count_as_approval(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=waiting_for("approval"))
     lab.commit(1, WEB)
     run = lab.submit("workers")

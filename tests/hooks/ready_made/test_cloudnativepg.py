@@ -125,6 +125,6 @@ def test_hook_runs_no_kubectl_command_for_a_machine_updated_in_place(workload: W
 
 @pytest.mark.usefixtures("prepared")
 @pytest.mark.parametrize("node", ["cp1", ""])
-def test_node_without_instances_needs_no_cleanup(workload: Workload, node: str) -> None:
+def test_hook_changes_nothing_if_the_node_has_no_postgres_instances(workload: Workload, node: str) -> None:
     workload.run(destroy, prepared=workload.run(record, node=node))
     assert workload.commands == []

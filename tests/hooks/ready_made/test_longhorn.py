@@ -91,7 +91,7 @@ def test_retried_hook_reaches_the_same_result_after_any_kubectl_command_fails(
 
 
 @pytest.mark.usefixtures("prepared")
-def test_hook_keeps_scheduling_disabled_when_it_replaces_a_longhorn_disk_that_had_it_disabled(
+def test_hook_copies_the_disabled_scheduling_setting_from_the_old_longhorn_disk_to_the_new_one(
     workload: Workload,
 ) -> None:
     workload.objects[NODES][0]["spec"]["disks"]["default"]["allowScheduling"] = False
@@ -114,7 +114,7 @@ def test_hook_refuses_to_replace_a_longhorn_disk_while_the_old_disk_may_have_sur
     workload.refuses(replace, "may have survived", prepared=prepared)
 
 
-def test_hook_refuses_to_clean_up_if_the_old_disk_reappears_on_a_node_with_another_name(
+def test_hook_refuses_to_clean_up_if_the_old_disk_may_have_survived_on_a_differently_named_node(
     workload: Workload, prepared: str
 ) -> None:
     vanish(workload)
@@ -149,13 +149,15 @@ def test_hook_keeps_a_removed_machines_longhorn_node_if_it_has_a_disk_the_hook_d
     assert workload.names(NODES) == ["w1", "w2"]
 
 
-def test_in_place_update_replaces_no_disk(workload: Workload, prepared: str) -> None:
+def test_longhorn_hook_runs_no_commands_for_a_machine_that_was_updated_in_place(
+    workload: Workload, prepared: str
+) -> None:
     workload.run(replace, prepared=prepared, successor="workers-old")
     assert workload.commands == []
 
 
 @pytest.mark.usefixtures("prepared")
 @pytest.mark.parametrize("name", ["cp1", ""])
-def test_node_without_disks_needs_no_cleanup(workload: Workload, name: str) -> None:
+def test_hook_changes_nothing_if_the_node_has_no_longhorn_disks(workload: Workload, name: str) -> None:
     workload.run(replace, prepared=workload.run(record, node=name))
     assert workload.commands == []

@@ -63,7 +63,9 @@ def test_hook_purges_the_osds_of_the_replaced_node_and_restarts_the_operator(
     assert capfd.readouterr().out == ""
 
 
-def test_second_hook_run_does_not_purge_a_new_osd_that_reuses_the_number(workload: Workload, prepared: str) -> None:
+def test_rerunning_the_purge_hook_keeps_a_new_osd_that_has_the_id_of_the_purged_one(
+    workload: Workload, prepared: str
+) -> None:
     workload.run(purge, prepared=prepared)
     workload.objects["deployments"].append(deployment(0, "w1", life="new"))
     workload.objects["osds"].append(osd(0, up=0, life="new"))

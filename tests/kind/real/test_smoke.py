@@ -79,6 +79,6 @@ def test_up_fails_when_provider_is_missing() -> None:
     assert "control-plane-talos is missing" in typed("scripts/cluster up --provider kind", code=1)
 
 
-def test_down_removes_node_and_state_directory() -> None:
+def test_cluster_down_script_removes_the_kind_container_and_its_state_directory() -> None:
     typed("scripts/cluster down")
     assert (docker.state(), KIND.exists()) == ("missing", False)

@@ -11,7 +11,7 @@ from tests.kube.api.faulty import Faulty, failure, reply
 from tests.kube.api.wire import machine, names, page
 
 
-def test_403_is_not_tried_again(client: Client, server: Faulty) -> None:
+def test_http_403_raises_forbidden_without_a_retry(client: Client, server: Faulty) -> None:
     server.script = [failure(403, 'machines is forbidden: User "x" cannot list')]
     with pytest.raises(Forbidden, match=r"list machines.cluster.x-k8s.io in default: HTTP 403: machines is forbidden"):
         names(client)
@@ -48,7 +48,9 @@ def test_404_on_a_list_request_raises_the_error_for_a_kind_that_the_server_does_
         names(client)
 
 
-def test_list_rediscovers_api_version_after_it_is_removed(client: Client, server: Faulty) -> None:
+def test_list_request_switches_to_another_api_version_when_the_server_stops_serving_the_current_one(
+    client: Client, server: Faulty
+) -> None:
     assert client.served_version(MACHINE) == "v1beta2"
     server.versions["cluster.x-k8s.io"] = ["v1beta1"]
     old = page("a") | {"apiVersion": "cluster.x-k8s.io/v1beta1"}

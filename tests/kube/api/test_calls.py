@@ -212,7 +212,7 @@ def test_later_calls_wait_for_the_longest_delay_that_a_retry_after_header_reques
     assert fake_time.slept == slept
 
 
-def test_call_fails_at_once_and_names_the_retry_time_if_retry_after_exceeds_its_deadline(
+def test_call_fails_at_once_if_the_servers_retry_after_delay_exceeds_the_calls_time_limit(
     calls: Calls, server: Faulty, fake_time: FakeTime
 ) -> None:
     told_to_wait(calls, server, 45)
@@ -223,7 +223,9 @@ def test_call_fails_at_once_and_names_the_retry_time_if_retry_after_exceeds_its_
     assert fake_time.slept == []
 
 
-def test_retry_after_on_403_is_ignored(calls: Calls, server: Faulty, fake_time: FakeTime) -> None:
+def test_client_ignores_the_retry_after_header_of_a_403_response(
+    calls: Calls, server: Faulty, fake_time: FakeTime
+) -> None:
     told_to_wait(calls, server, 20, status=403)
     get(calls)
     assert fake_time.slept == []

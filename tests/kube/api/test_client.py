@@ -19,7 +19,9 @@ from tests.kube.api.faulty import Faulty, failure, reply
 from tests.kube.api.wire import names, page
 
 
-def test_client_itself_ignores_proxy_environment_variables(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_client_takes_no_proxy_directly_from_the_environment_variables(
+    server: Faulty, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name in ("HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"):
         monkeypatch.setenv(name, "http://127.0.0.1:1")
     client = Client(connection_to(server), QUICK)

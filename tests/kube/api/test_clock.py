@@ -34,7 +34,7 @@ def test_monotonic_clock_includes_system_suspend_time() -> None:
 
 
 @pytest.mark.parametrize("jump", [-86_400, -7_200, -1, 1, 7_200, 10**9])
-def test_wall_clock_jump_does_not_affect_current_time(jump: float) -> None:
+def test_time_reported_by_the_clock_is_unaffected_by_a_jump_of_the_local_wall_clock(jump: float) -> None:
     clocks = Clocks(NOON)
     clocks.wall += jump
     assert clocks.pass_by(10) == NOON + timedelta(seconds=10)

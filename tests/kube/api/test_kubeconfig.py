@@ -24,7 +24,7 @@ def said(path: Path | str, context: str | None = None) -> str:
     return str(caught.value).removeprefix(f"{path}: ")
 
 
-def test_first_kubeconfig_file_sets_the_context_and_contexts_of_later_files_are_listed_as_overruled(
+def test_current_context_of_the_first_kubeconfig_file_overrules_those_of_later_files(
     tmp_path: Path,
 ) -> None:
     """Other tools may use the current-context of a later kubeconfig file.

@@ -142,7 +142,7 @@ def test_api_server_that_lags_repeatedly_but_briefly_is_not_mistaken_for_an_etcd
         fake_time.at += 200
 
 
-def test_client_remembers_that_a_resource_version_went_backwards_even_after_the_server_catches_up(
+def test_client_still_reports_an_earlier_stale_list_response_after_the_server_has_caught_up(
     client: Client, server: Faulty
 ) -> None:
     server.script = [reply(200, page("a", version="20")), reply(200, page("a", version="19"))]

@@ -87,7 +87,7 @@ def versions(fake_time: FakeTime) -> Versions:
     return Versions(fake_time.monotonic)
 
 
-def test_resource_version_zero_is_remembered_and_not_confused_with_having_seen_no_version(
+def test_resource_version_zero_is_stored_as_zero_and_not_as_none(
     versions: Versions,
 ) -> None:
     assert (versions.went_back, versions.newest("machines")) == ("", None)
@@ -95,7 +95,7 @@ def test_resource_version_zero_is_remembered_and_not_confused_with_having_seen_n
     assert (versions.went_back, versions.newest("machines")) == ("", 0)
 
 
-def test_list_response_with_an_older_resource_version_than_one_seen_before_raises_unreachable(
+def test_list_response_is_rejected_as_stale_if_its_resource_version_is_older_than_one_seen_before(
     versions: Versions,
 ) -> None:
     versions.accept("machines", 20, "list")
@@ -139,7 +139,7 @@ def test_decreasing_resource_version_is_detected_separately_for_each_object(
 
 
 @pytest.mark.parametrize(("uid", "version"), [(None, "{}"), ("u-1", None), ("u-1", "x{}"), (5, "{}"), (None, None)])
-def test_object_with_a_malformed_uid_or_version_is_not_reported_for_a_decreasing_resource_version(
+def test_detection_of_decreasing_resource_versions_skips_objects_with_a_malformed_uid_or_version(
     versions: Versions, uid: object, version: str | None
 ) -> None:
     for number in (2, 1):

@@ -44,7 +44,7 @@ def test_error_after_the_last_retry_quotes_the_server_message_without_control_ch
     ("header", "seconds"),
     [("0", 0), ("1", 1), ("7", 7), ("Tue, 24 Nov 2026 12:00:09 GMT", 9), ("Tue, 24 Nov 2026 11:00:00 GMT", 0)],
 )
-def test_retry_after_is_honoured(
+def test_client_waits_for_the_time_in_the_retry_after_header_before_it_retries_a_read(
     client: Client, server: Faulty, fake_time: FakeTime, header: str, seconds: float
 ) -> None:
     busy = failure(429, "busy", Retry_After=header, Date="Tue, 24 Nov 2026 12:00:00 GMT")

@@ -21,7 +21,9 @@ def asked(server: Faulty) -> tuple[str, str, dict[str, str]]:
     return server.seen[-1].method, url.path, dict(parse_qsl(url.query))
 
 
-def test_get_and_list_use_expected_paths_and_queries(client: Client, server: Faulty) -> None:
+def test_get_requests_the_objects_url_and_list_requests_the_collection_with_limit_and_selector(
+    client: Client, server: Faulty
+) -> None:
     server.script = [reply(200, page("a")), reply(200, machine("a")), reply(200, page())]
     names(client)
     assert asked(server) == ("GET", MACHINES, {"limit": "500", "labelSelector": "a=b"})

@@ -27,7 +27,7 @@ def test_a_pod_uses_its_service_account(tmp_path: Path) -> None:
         connect(None, None, {}, account)
 
 
-def test_port_defaults_to_443_and_namespace_to_empty(tmp_path: Path) -> None:
+def test_in_cluster_connection_defaults_to_port_443_and_an_empty_namespace(tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa")
     (account / "namespace").unlink()
     found = connect(None, None, {"KUBERNETES_SERVICE_HOST": "10.96.0.1"}, account)

@@ -26,7 +26,7 @@ def nested(levels: int) -> bytes:
         (b"1e308", 1e308),
     ],
 )
-def test_valid_json_is_parsed(data: bytes, value: Any) -> None:
+def test_strict_parser_returns_the_value_of_valid_json(data: bytes, value: Any) -> None:
     assert parse(data) == value
 
 

@@ -115,7 +115,7 @@ def test_410_triggers_relist_and_watch_without_resource_version(
 
 
 @pytest.mark.parametrize("fault", [failure(500, "x"), failure(403, "no"), lambda _: None, reply(200, b"{")])
-def test_failed_watches_back_off_and_reconnect_reports_a_change(
+def test_failed_watch_is_retried_with_back_off_until_it_reconnects(
     client: Client, server: Faulty, fake_time: FakeTime, fault: Reply
 ) -> None:
     server.script = [fault] * 8 + [stream(server, then=lambda: fake_time.sleep(300))]
@@ -146,7 +146,7 @@ def test_401_on_watch_reloads_credentials(client: Client, server: Faulty, fake_t
     assert renewed == [1]
 
 
-def test_client_waits_for_the_api_server_to_end_a_watch_instead_of_disconnecting_at_the_timeout(
+def test_client_keeps_a_watch_open_past_its_timeout_seconds_until_the_api_server_ends_it(
     client: Client, server: Faulty, fake_time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Check that the client lets the API server end a watch.

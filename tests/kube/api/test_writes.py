@@ -235,7 +235,7 @@ def test_core_group_uses_api_v1_path(client: Client, server: Faulty) -> None:
 # update
 
 
-def test_update_puts_whole_object_and_returns_stored_object(client: Client, server: Faulty) -> None:
+def test_update_sends_the_whole_object_by_http_put_and_returns_the_servers_copy(client: Client, server: Faulty) -> None:
     server.script = [reply(200, lease(resourceVersion="8"))]
     assert client.update(LEASE, "default", lease())["metadata"]["resourceVersion"] == "8"
     (request,) = server.seen

@@ -32,7 +32,7 @@ def test_run_result_names_the_last_of_the_user_added_steps_that_failed():
     assert result(GO, CONTROL_PLANE, *steps).sentence.startswith("step storage ")
 
 
-def test_a_failure_with_continue_on_does_not_fail_the_run():
+def test_failure_of_a_user_added_step_with_continue_on_does_not_fail_the_run():
     assert result(GO, CONTROL_PLANE, added("storage", "Failed"), entrypoint="Succeeded") == Result(Exit.DONE, "done")
 
 

@@ -77,7 +77,7 @@ def test_invalid_events_output_parameter_is_read_as_an_empty_list(text: str) -> 
 
 
 @pytest.mark.parametrize("limit", [FINAL, RETRIED])
-def test_flood_of_events_of_one_type_does_not_push_other_event_types_out_of_the_size_limited_output(limit: int) -> None:
+def test_flood_of_one_event_type_does_not_displace_other_events_from_the_steps_output(limit: int) -> None:
     flood = [Waiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
     found = read(written([*flood[:250], *EVENTS[3:5], *flood[250:], EVENTS[-1]], limit))
     kept = [event.at for event in found if isinstance(event, Waiting)]
@@ -95,7 +95,7 @@ def test_events_output_stays_within_its_size_limit(limit: int) -> None:
     assert len(written(events * 200, limit).encode()) <= limit
 
 
-def test_step_output_that_is_cut_to_its_size_limit_keeps_either_all_suggested_commands_or_none() -> None:
+def test_suggested_commands_are_all_dropped_if_they_do_not_all_fit_in_the_steps_events_output() -> None:
     for count, kept in ((200, 200), (400, 0)):
         (end,) = read(written([Ended(NOON, 3, "x" * 50_000, ("k" * 100,) * count)]))
         assert isinstance(end, Ended)

@@ -119,7 +119,7 @@ def test_run_result_is_unknown_if_preflight_asked_for_a_rollout_but_both_rollout
 
 
 @pytest.mark.parametrize("decision", ["", "unknown", "refused", "unhealthy"])
-def test_run_result_is_none_if_preflight_succeeded_but_its_decision_output_is_invalid(decision: str) -> None:
+def test_no_run_result_can_be_derived_if_the_preflight_step_wrote_an_invalid_decision(decision: str) -> None:
     """Check that an invalid preflight decision gives no run result.
 
     `unknown` is the default value if the output file was never written.

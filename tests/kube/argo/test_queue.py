@@ -51,13 +51,13 @@ def test_run_is_no_longer_reported_as_queued_once_it_has_the_semaphore_and_runs_
         (node("preflight", "Succeeded", decision="converged"), Exit.DONE),
     ],
 )
-def test_exit_code_of_a_queued_run_comes_from_the_second_preflight_that_runs_after_the_queue(
+def test_preflight_that_is_repeated_after_queueing_determines_the_exit_code_of_the_run(
     second: dict[str, Any], expected: Exit
 ) -> None:
     assert result(queued(second, phase="Succeeded")).exit is expected
 
 
-def test_run_that_never_acquired_the_fleet_semaphore_is_not_reported_as_successful() -> None:
+def test_run_that_never_left_the_queue_is_not_reported_as_successful() -> None:
     assert result(queued()) is None
     assert result(queued(phase="Failed"), shutdown="Stop").exit is Exit.INTERRUPTED
     assert result(queued(phase="Error")).exit is Exit.CONTRACT

@@ -51,7 +51,7 @@ def test_step_may_change_the_cluster_only_while_it_and_its_workflow_are_running(
     assert why_not_running(seen, ME, "workers") == why
 
 
-def test_attempts_of_a_step_are_counted_from_its_pods_and_not_from_argos_retry_nodes() -> None:
+def test_number_of_attempts_of_a_step_is_the_number_of_its_pods() -> None:
     assert [attempts(workflow(GO, RUNNING), names) for names in (["workers"], ["preflight", "workers"], [])] == [
         2,
         3,
@@ -81,7 +81,7 @@ def test_workflow_with_compressed_argo_nodes_yields_the_same_steps_as_an_uncompr
 
 
 @pytest.mark.parametrize("packed", ["no base64!", "bm8gZ3ppcA==", "H4sI"])
-def test_invalid_compressed_nodes_raise_malformed(packed: str) -> None:
+def test_invalid_compressed_nodes_field_of_a_workflow_raises_a_malformed_error(packed: str) -> None:
     with pytest.raises(
         Malformed, match=r"^status\.compressedNodes of the Workflow: .+, expected base64 of gzip of JSON$"
     ):
@@ -141,7 +141,7 @@ def test_exit_handler_waits_up_to_30_seconds_for_the_workflow_to_show_its_steps_
 
 
 @pytest.mark.parametrize("missing", ["workflowName", "workflowNamespace", "workflowUid"])
-def test_missing_workflow_identity_is_usage_error_without_api_call(missing: str) -> None:
+def test_reading_the_run_result_without_the_workflows_name_namespace_or_uid_is_a_usage_error(missing: str) -> None:
     known = {"workflowName": "run", "workflowNamespace": "argo", "workflowUid": "uid-1"}
     found = result_of_run(Mock(spec=()), Mock(spec=()), parameters(**{**known, missing: ""}))
     assert found.exit is Exit.USAGE

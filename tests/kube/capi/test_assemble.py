@@ -132,7 +132,7 @@ def test_control_plane_state_is_unknown_if_its_infrastructure_machines_cannot_be
     assert [pool.unknown for pool in found.pools] == [("devmachines cannot be read",), ()]
 
 
-def test_machine_counts_as_up_to_date_if_its_talos_config_and_infrastructure_machine_are_missing() -> None:
+def test_missing_talos_config_and_infrastructure_machine_do_not_make_a_machine_outdated() -> None:
     found = replace(rows(cp_machine()), talos_configs={}, infrastructure={})
     assert only(found).outdated == ()
 
@@ -173,7 +173,7 @@ def test_if_two_machine_sets_have_the_same_template_only_one_counts_as_up_to_dat
     assert [bool(each.outdated) for each in found.machines] == [False, True]
 
 
-def test_pool_exposes_min_ready_seconds_and_readiness_gates() -> None:
+def test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates() -> None:
     md = deployment()
     md["spec"]["template"]["spec"]["minReadySeconds"] = 600
     plain, waiting = assemble(rows(), NOW).pools[1], assemble(rows(md=md), NOW).pools[1]
@@ -225,7 +225,7 @@ def test_readiness_of_a_v1beta2_machine_is_unknown_if_it_has_only_legacy_conditi
 
 
 @BOTH
-def test_machine_without_a_node_or_conditions_is_not_mistaken_for_one_with_only_old_format_conditions(
+def test_machine_without_a_node_or_without_conditions_has_unknown_readiness(
     version: str,
 ) -> None:
     no_node = before_the_upgrade(machine(version, "w-1"))

@@ -67,7 +67,7 @@ def test_remediation_creates_events_on_machine_and_cluster(action: Action, verb:
     ]
 
 
-def test_event_fields_are_truncated_and_rejected_event_does_not_block_next() -> None:
+def test_overlong_fields_of_a_kubernetes_event_are_truncated() -> None:
     act = RemediationRecord(Action.REBOOT, "w-1", "0123456789", AT, "run", "pool", 1, State.SENT, why="é" * 2_000)
     long = PARAMETERS.model_copy(update={"workflow_name": "r" * 200})
     first, second = announced(act, long, **{"create.side_effect": Forbidden("no")})
@@ -108,9 +108,7 @@ def test_missing_cluster_gets_no_event_and_raises_no_error() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("uid", "events"), [("uid-1", 1), ("", 0)], ids=["in a pod", "on a laptop"])
-def test_stalled_run_creates_one_kubernetes_event_but_only_if_it_runs_inside_an_argo_workflow(
-    uid: str, events: int
-) -> None:
+def test_stalled_run_in_an_argo_workflow_creates_one_kubernetes_event(uid: str, events: int) -> None:
     world, log = Simulation(cluster="homelab", workers={"homelab-workers": 3}), io.StringIO()
     SCENARIOS["stuck-drain"].prepare(world)
     own = Parameters(cluster_name="homelab", workflow_name="roll-1", workflow_namespace="argo", workflow_uid=uid)

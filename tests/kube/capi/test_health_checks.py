@@ -65,7 +65,7 @@ SELECTORS: dict[str, tuple[dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize("case", SELECTORS)
-def test_selector_matches_machines_by_labels_and_expressions(case: str) -> None:
+def test_machine_health_check_selects_machines_by_match_labels_and_match_expressions(case: str) -> None:
     """Check selector matching.
 
     An unknown operator counts as a match, because the MachineHealthCheck might remediate the machine.

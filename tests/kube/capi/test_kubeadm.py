@@ -52,7 +52,7 @@ def test_preflight_refuses_kubeadm_control_plane_with_default_max_surge(lab: Kub
     assert refused_by(lab.poll()) == ["max-surge"]
 
 
-def test_outdated_machines_follow_up_to_date_condition(lab: Kubeadm) -> None:
+def test_machine_is_outdated_if_its_up_to_date_condition_is_false_unless_it_is_being_updated(lab: Kubeadm) -> None:
     lab.outdate("cp-2")
     lab.report("cp-3", "Updating", UpToDate="False")
     assert outdated(lab) == ["cp-2"]
@@ -83,7 +83,7 @@ def test_no_permit_is_granted_while_the_kubeadm_control_plane_conditions_describ
 
 
 @pytest.mark.parametrize(("name", "change"), [("cp-2", {"UpToDate": None}), ("homelab-cp", {"RollingOut": "True"})])
-def test_rollout_starts_if_a_machine_has_no_up_to_date_condition_or_the_control_plane_is_rolling_out(
+def test_preflight_starts_a_rollout_unless_kubeadm_confirms_that_the_control_plane_is_up_to_date(
     lab: Kubeadm, name: str, change: dict[str, str]
 ) -> None:
     lab.report(name, **change)
@@ -181,7 +181,7 @@ def test_a_scale_down_needs_a_permit_for_each_machine(lab: Kubeadm) -> None:
     assert (decision(lab.poll()), permitted(lab.poll())) == ("roll", ["cp-3"])
 
 
-def test_only_kcp_remediation_may_delete_machine_without_permit(lab: Kubeadm) -> None:
+def test_deletion_without_a_permit_is_flagged_unless_kubeadm_control_plane_remediated_the_machine(lab: Kubeadm) -> None:
     lab.named("cp-2")["metadata"]["deletionTimestamp"] = "2026-01-01T23:59:00Z"
     lab.report("cp-2", HealthCheckSucceeded="False")
     assert [machine.name for machine in unpermitted(lab.poll().snapshot)] == ["cp-2"]

@@ -93,7 +93,7 @@ def test_list_fetched_in_same_poll_is_not_refetched() -> None:
     assert cluster.asked == [LISTED]
 
 
-def test_needed_objects_that_a_list_lacks_are_fetched_by_name_and_skipped_if_they_do_not_exist() -> None:
+def test_objects_missing_from_the_list_by_label_are_fetched_individually_by_name() -> None:
     cluster = Plain(machine(name="a"), without_label(machine(name="c")), without_label(machine("v1beta1", "b")))
     needed = {one: one for one in ("d", "c", "b", "a")}
     assert listings(cluster).named(MACHINE, keyed, needed) == {"a": "v1beta2", "b": "v1beta1", "c": "v1beta2"}

@@ -53,7 +53,9 @@ def test_status_is_stale_when_cluster_api_cannot_inspect_node(version: str, reas
 
 
 @BOTH
-def test_inspection_failed_reason_does_not_mean_a_stale_status_if_the_machine_has_no_node(version: str) -> None:
+def test_status_of_a_machine_without_a_node_counts_as_current_despite_an_inspection_failed_condition(
+    version: str,
+) -> None:
     """Check that InspectionFailed does not make the status of a Machine without a Node stale.
 
     Cluster API reports that reason from the start, and forever if the machine hangs.
@@ -65,7 +67,7 @@ def test_inspection_failed_reason_does_not_mean_a_stale_status_if_the_machine_ha
 
 
 @BOTH
-def test_node_health_reported_as_unknown_is_treated_as_current_information_and_not_as_stale(version: str) -> None:
+def test_machine_status_is_not_stale_just_because_its_node_health_is_unknown(version: str) -> None:
     lost = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "NodeHealthUnknown")}
     assert not sight(machine(version, seen=lost), version).stale
 

@@ -55,7 +55,7 @@ def test_tie_between_matching_machine_sets_is_broken_by_most_replicas_then_oldes
 
 
 @BOTH
-def test_machine_set_with_duplicate_template_is_outdated_with_a_reason_naming_the_current_set(version: str) -> None:
+def test_machine_set_counts_as_outdated_if_it_duplicates_the_template_of_the_current_one(version: str) -> None:
     twin, taken = one("a", version, replicas=1), one("b", version, replicas=2)
     md = wanted(version)
     why = reasons(md, (twin, taken), NOW)
@@ -100,7 +100,7 @@ def test_deployment_without_machine_set_is_unfinished() -> None:
     assert says(unfinished(wanted(), (), {}), "no MachineSet")
 
 
-def test_deployment_is_finished_when_all_other_machine_sets_are_empty() -> None:
+def test_machine_deployment_rollout_is_finished_when_all_but_its_current_machine_set_are_empty() -> None:
     sets = (one("new"), one("old", kubernetes="v1.34.0", replicas=0), one("twin", replicas=0))
     assert unfinished(wanted(), sets, reasons(wanted(), sets, NOW)) == ()
 

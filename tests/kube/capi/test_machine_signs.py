@@ -125,7 +125,7 @@ def test_status_of_a_machine_without_a_ready_condition_does_not_count_as_stale()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
-def test_machine_with_reason_connection_down_is_unreachable_if_ready_is_unknown_but_not_if_it_is_false(
+def test_connection_down_marks_a_machine_as_unreachable_only_while_its_ready_condition_is_unknown(
     ready: str, healthy: str
 ) -> None:
     def seen(status: str) -> tuple[bool, bool]:
@@ -242,7 +242,7 @@ def test_unresponsive_kubelet_is_detected_from_node_healthy_condition_on_older_c
 
 
 @BOTH
-def test_talos_control_plane_machine_is_left_to_a_machine_health_check_only_with_external_remediation(
+def test_remediation_skips_a_talos_control_plane_machine_that_is_being_remediated_externally(
     version: str,
 ) -> None:
     """A TalosControlPlane ignores a MachineHealthCheck's conditions, but an external remediation acts on them."""

@@ -44,7 +44,7 @@ def changed(kind: str, part: str, **fields: Any) -> Change:
 
 
 @pytest.mark.parametrize("pool", [CP, WORKERS], ids=str)
-def test_final_recheck_allows_remediation_if_cluster_pool_and_machine_are_unchanged_since_the_poll(pool: Pool) -> None:
+def test_check_just_before_remediation_passes_if_nothing_has_changed_since_the_last_poll(pool: Pool) -> None:
     assert why(lambda objects: None, pool) is None
 
 

@@ -109,7 +109,7 @@ def test_machines_of_old_infrastructure_kind_are_outdated_after_template_changes
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
-def test_pool_state_is_unknown_but_the_poll_succeeds_if_rbac_forbids_reading_its_infrastructure_kind(
+def test_poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines(
     verb: str, serve: Serve, clock: StandingClock
 ) -> None:
     server = serve(**{DEV: [infrastructure_machine("other", "DevMachine", "v1beta2")]})
@@ -122,7 +122,7 @@ def test_pool_state_is_unknown_but_the_poll_succeeds_if_rbac_forbids_reading_its
     assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
 
 
-def test_list_denied_by_rbac_is_not_retried_at_every_poll_but_only_at_the_periodic_full_refresh(
+def test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()
@@ -167,7 +167,7 @@ def test_pool_state_is_unknown_if_its_infrastructure_kind_is_not_installed_and_t
 @pytest.mark.parametrize(
     ("group", "kind"), [("", "Secret"), (INFRASTRUCTURE, "Secret"), ("rbac.authorization.k8s.io", "Role"), ("*", "X")]
 )
-def test_infrastructure_ref_to_non_infrastructure_kind_is_never_read(
+def test_poll_does_not_follow_an_infrastructure_ref_that_points_to_another_kind_such_as_a_secret(
     group: str, kind: str, serve: Serve, clock: StandingClock
 ) -> None:
     """Check that a reference to a kind such as Secret is not followed: a Machine's spec is untrusted input, and `plan`
@@ -320,7 +320,7 @@ def test_snapshot_is_not_marked_fully_refreshed_if_it_reuses_lists_from_a_failed
     assert looks(eye, eye.kinds)
 
 
-def test_all_later_polls_report_a_backup_restore_once_a_resource_version_has_gone_backwards(
+def test_polls_keep_reporting_a_restore_from_backup_after_a_resource_version_has_decreased(
     serve: Serve, clock: StandingClock
 ) -> None:
     server = serve()

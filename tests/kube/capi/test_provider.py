@@ -35,7 +35,7 @@ def test_enforce_mode_refuses_mismatched_control_plane_provider(
     assert "controlPlaneProvider: kubeadm" in preflight(poll, LeaseState(), None, None).sentence
 
 
-def test_rollout_of_ungated_control_plane_fails_run_and_suggests_pausing(lab: Kubeadm) -> None:
+def test_run_fails_and_suggests_pausing_if_a_control_plane_that_the_gate_does_not_cover_rolls_out(lab: Kubeadm) -> None:
     lab.outdate()
     poll = lab.poll(controlPlaneProvider="talos")
     verdict = decide(poll, Scope.CONTROL_PLANE)
@@ -43,7 +43,9 @@ def test_rollout_of_ungated_control_plane_fails_run_and_suggests_pausing(lab: Ku
     assert ["kubeadmcontrolplane homelab-cp" in command for command in verdict.commands] == [True]
 
 
-def test_watch_mode_tolerates_a_wrong_provider_setting_as_long_as_the_control_plane_is_readable(lab: Kubeadm) -> None:
+def test_watch_mode_accepts_a_wrong_control_plane_provider_setting_if_it_can_read_the_control_plane(
+    lab: Kubeadm,
+) -> None:
     watch = {"enforce": False, "controlPlaneProvider": "talos"}
     assert decision(lab.poll(**watch)) == "converged"
     lab.fails = {GET: Forbidden("no")}

@@ -133,13 +133,13 @@ ROLLS = [
 EACH_OF_A_ROLL = pytest.mark.parametrize(("lab", "moment", "scope", "shown"), ROLLS)
 
 
-def test_objects_recorded_from_real_controllers_cover_every_expected_rollout_stage() -> None:
+def test_recordings_from_real_controllers_contain_every_rollout_stage_that_the_tests_use() -> None:
     assert {lab: tuple(recording["moments"]) for lab, recording in RECORDINGS.items()} == KEPT
     assert {shown for _, _, _, shown in ROLLS} == SHOWN.keys()
 
 
 @EACH_OF_A_ROLL
-def test_machines_are_counted_correctly_in_each_snapshot_recorded_during_a_real_rollout(
+def test_machine_counts_match_the_known_state_at_each_recorded_moment_of_a_real_rollout(
     lab: str, moment: str, scope: Scope, shown: str
 ) -> None:
     assert count(lab, moment, scope) == SHOWN[shown]

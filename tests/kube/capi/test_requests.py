@@ -121,7 +121,7 @@ def test_control_plane_of_unsupported_kind_is_not_read() -> None:
     assert [pool.kind for pool in eye.poll().pools] == ["MachineDeployment"]
 
 
-def test_missing_control_plane_is_skipped_and_missing_cluster_raises_not_found() -> None:
+def test_poll_tolerates_a_missing_control_plane_but_raises_not_found_for_a_missing_cluster() -> None:
     eye = Eye()
     del eye.cluster.objects[1]
     assert [pool.kind for pool in eye.poll().pools] == ["MachineDeployment"]

@@ -87,7 +87,7 @@ def test_required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing(v
 
 
 @BOTH
-def test_required_condition_counts_as_missing_if_it_exists_only_among_the_old_v1beta1_conditions(version: str) -> None:
+def test_legacy_v1beta1_condition_does_not_satisfy_the_required_conditions_parameter(version: str) -> None:
     wire = before_the_upgrade(machine(version))
     assert machine_row(wire, version, ("NodeHealthy",)).unmet == ("NodeHealthy is missing",)
 

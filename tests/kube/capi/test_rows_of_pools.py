@@ -65,7 +65,7 @@ def test_all_needed_fields_of_a_machine_set_are_parsed(version: str) -> None:
 
 
 @BOTH
-def test_machine_deployment_parses_to_expected_row(version: str) -> None:
+def test_parsing_a_machine_deployment_reads_its_replicas_strategy_template_and_paused_flag(version: str) -> None:
     """Unlike a MachineSet, a MachineDeployment can also be paused through `spec.paused`."""
     wire = deployment(version, paused=True)
     if version == "v1beta2":

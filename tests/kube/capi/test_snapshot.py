@@ -162,7 +162,7 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
 
 
 @BOTH
-def test_cluster_object_is_parsed_with_the_expected_value_in_every_field(version: str) -> None:
+def test_parser_fills_every_cluster_field_from_both_v1beta1_and_v1beta2_objects(version: str) -> None:
     wire = cluster(version)
     wire["metadata"] |= {"deletionTimestamp": LATER, "annotations": {**PAUSED, "capi-rollout/hold": "x"}}
     where = wire["status"] if version == "v1beta2" else wire["status"]["v1beta2"]

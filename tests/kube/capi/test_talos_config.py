@@ -22,7 +22,7 @@ def factory(**fields: Any) -> dict[str, Any]:
         (factory(extensions=[], bootloader="a"), factory(bootloader="b"), set()),
     ],
 )
-def test_field_empty_in_one_config_and_absent_in_the_other_is_reported_only_if_nothing_else_differs(
+def test_empty_versus_absent_field_is_reported_only_if_it_is_the_sole_difference_between_two_configs(
     have: dict[str, Any], want: dict[str, Any], apart: set[str]
 ) -> None:
     one, other = talos_fingerprints(have), talos_fingerprints(want)
@@ -46,7 +46,7 @@ def test_list_comparison_ignores_empty_fields_of_elements_but_not_element_order(
 
 
 @pytest.mark.parametrize("other", [{"op": "remove"}, {"path": "/cluster"}, {"value": 2}])
-def test_change_of_patch_op_path_or_value_is_a_difference(other: dict[str, Any]) -> None:
+def test_talos_configs_differ_if_a_patch_has_a_different_op_path_or_value(other: dict[str, Any]) -> None:
     patch = {"op": "add", "path": "/machine", "value": 1}
     one, changed = (talos_fingerprints({"configPatches": [each]}) for each in (patch, patch | other))
     assert talos_differences(one, one) == []

@@ -85,7 +85,7 @@ def test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_
 
 
 @pytest.mark.parametrize("empty", [{"imageFactory": {}}, {"imageFactory": {"extensions": [], "bootloader": ""}}])
-def test_empty_versus_absent_image_factory_field_is_detected_but_does_not_count_as_a_config_change(
+def test_adding_an_empty_image_factory_field_does_not_count_as_a_talos_config_change(
     empty: dict[str, Any],
 ) -> None:
     one, other = talos_fingerprints({**BASE, **empty}), talos_fingerprints(BASE)
@@ -253,7 +253,7 @@ def test_machine_template_parses_equally_from_v1beta1_and_v1beta2() -> None:
     assert machine_template(deployment("v1beta1")) == machine_template(deployment("v1beta2"))
 
 
-def test_source_template_of_an_infrastructure_machine_is_known_only_with_both_cloned_from_annotations() -> None:
+def test_infrastructure_machines_source_template_is_unknown_if_a_cloned_from_annotation_is_missing() -> None:
     wire = infrastructure_machine("cp-1-metal")
     origin = cloned_from(wire)
     assert origin is not None

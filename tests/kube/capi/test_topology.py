@@ -42,14 +42,16 @@ def test_preflight_accepts_several_worker_pools_that_are_all_waiting_for_a_topol
     assert decision(lab.poll(enforce=False, budgetScope="cluster")) == "roll"
 
 
-def test_preflight_refuses_an_unsupported_strategy_in_a_pool_that_the_cluster_class_will_upgrade_later(
+def test_preflight_refuses_an_unsupported_strategy_even_in_a_pool_whose_upgrade_has_not_begun(
     lab: Kubeadm,
 ) -> None:
     lab.workers["spec"] |= {"rollout": None, "strategy": None}
     assert "max-surge" in refused_by(lab.poll())
 
 
-def test_same_run_grants_worker_permits_when_the_topology_controller_upgrades_the_workers_later(lab: Kubeadm) -> None:
+def test_no_new_run_is_needed_when_the_topology_controller_upgrades_workers_after_the_control_plane(
+    lab: Kubeadm,
+) -> None:
     lab.set_control_plane_version(NEW)
     first = lab.poll()
     lab.roll_workers(NEW)

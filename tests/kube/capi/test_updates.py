@@ -90,7 +90,7 @@ NODE = [check("Ready", "Unknown", timeoutSeconds=300), check("Ready", "False", t
         ("v1beta1", {"unhealthyConditions": [check("Ready", "Unknown", timeout="5m0s")]}, 300),
     ],
 )
-def test_machine_health_check_timeout_is_the_shortest_among_conditions_a_reboot_would_trigger(
+def test_parsing_a_machine_health_check_keeps_the_shortest_timeout_that_a_reboot_could_trigger(
     version: str, spec: dict[str, Any], seconds: int | None
 ) -> None:
     item = {"kind": "MachineHealthCheck", "metadata": metadata("MachineHealthCheck", "check"), "spec": spec}

@@ -184,7 +184,7 @@ def knowing(count: int) -> LeaseState:
     return LeaseState(progress=RunState(started_at=NOON, unavailable=frozenset(uid(n) for n in range(count))))
 
 
-def test_run_state_too_large_for_the_lease_drops_per_machine_fields_and_is_flagged_as_incomplete() -> None:
+def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine_details() -> None:
     """Check that trimming oversized state keeps the fields that name no single machine, and those that rule out G3, the
     budget exception for overlapping control-plane machines.
     """

@@ -68,7 +68,7 @@ def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: s
     }
 
 
-def test_current_format_wins_if_the_lease_stores_the_pool_specs_in_both_the_current_and_legacy_format() -> None:
+def test_current_format_is_read_if_the_lease_also_holds_the_same_data_in_the_legacy_format() -> None:
     """Check that the Lease's `pinned` key wins over the legacy `pins` key.
 
     Both can be present after switching between an older and a newer release.
@@ -116,7 +116,7 @@ def test_remediations_recorded_by_the_previous_release_count_towards_max_remedia
 
 
 @pytest.mark.thorough
-def test_run_is_refused_if_an_older_release_rebooted_a_machine_and_never_stored_its_run_result() -> None:
+def test_new_run_is_refused_if_a_run_of_an_older_release_rebooted_a_machine_and_left_no_result() -> None:
     bench = until(45)
     replaced(bench, "reboot-proven")
     again = next_run(bench, "another-run")

@@ -83,9 +83,7 @@ def test_first_pod_acquires_precreated_empty_lease(
     assert lease(world)["spec"]["holderIdentity"] == ME
 
 
-def test_restarted_pod_concludes_that_the_lease_was_deleted_if_it_finds_the_lease_empty(
-    bench: Bench, world: Simulation
-) -> None:
+def test_restarted_pod_treats_a_lease_without_a_holder_or_state_as_deleted(bench: Bench, world: Simulation) -> None:
     put_bare_lease(world, {})
     later = fence(bench)
     assert f"Lease {LEASE_NAME} was deleted" in later.acquire(first_pod=False)

@@ -159,7 +159,7 @@ def test_run_that_lost_its_lease_does_not_reacquire_it_after_the_new_holder_ends
     assert not later.held
 
 
-def test_restarted_pod_waits_for_another_run_to_release_the_lease_if_its_own_run_never_held_it() -> None:
+def test_restarted_pod_may_wait_for_the_lease_if_its_run_has_never_held_it() -> None:
     bench = Bench()
     world = bench.simulation
     held_by_another(world)

@@ -73,11 +73,10 @@ def defaults(facts: Facts) -> Iterator[Row]:
 
 
 def _of_environment(controller: Controller) -> Iterator[Row]:
-    """Flag two environment variables of the Argo controller that keep the report step from reading a Workflow's
-    `status.nodes`.
+    """Flag Argo controller environment variables that keep the report step from reading a Workflow's `status.nodes`.
 
-    The first moves that field out of the Workflow object (offloading). The second makes Argo compress it with something
-    other than gzip, which happens once the Workflow exceeds 1 MiB.
+    ALWAYS_OFFLOAD_NODE_STATUS moves that field out of the Workflow. WORKFLOW_COMPRESSION_ALGORITHM can select a format
+    other than gzip, which Argo uses once the Workflow exceeds 1 MiB.
     """
     metadata = controller.deployment["metadata"]
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"

@@ -38,8 +38,9 @@ POSTPONED = "has not started; the workflow controller may be down or at its para
 
 
 def context(facts: Facts) -> Iterator[Row]:
-    """Check that the files in $KUBECONFIG agree on the context. kubectl uses the first file's, and Python's official
-    client the last file's.
+    """Check that all files in $KUBECONFIG set the same current context.
+
+    If they differ, kubectl follows the first file, but Python's official client follows the last.
     """
     if facts.overruled:
         yield bad(f"kubectl uses {facts.context}; other programs may use {facts.overruled[-1]}: $KUBECONFIG has both")
@@ -150,10 +151,10 @@ def _never_begun(facts: Facts, run: Object) -> bool:
 
 
 def _silent(facts: Facts, lease: Object, namespace: str, open_runs: dict[str, Object]) -> str | None:
-    """Return a message if the Cluster's Lease is held by a run that has stopped renewing it, else None.
+    """Return a message if the run that holds the Cluster's Lease has stopped renewing it, else None.
 
-    `namespace` is where this installation's Workflows run. A finished run in that namespace is not reported, because
-    the next run takes over its Lease. A run in any other namespace is reported even if it has finished.
+    A finished run in this installation's own `namespace` is ignored, because the next run takes over its Lease.
+    Finished runs in other namespaces are reported.
     """
     holder, renewed = Holder.parse(text(lease, "spec", "holderIdentity")), instant(lease, "spec", "renewTime")
     if holder is None or renewed is None or facts.now - renewed <= SILENT:

@@ -81,8 +81,8 @@ def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
 def _parameters(template: Object) -> list[tuple[str, list[str]]]:
     """Return the parameter names in the WorkflowTemplate's arguments and in each template's inputs.
 
-    Comparing them detects a WorkflowTemplate from another release. Only the parameter `contract` includes its value,
-    which is the version of the interface between the template and the image.
+    Comparing them detects a WorkflowTemplate from another release. The value of `contract` is returned too: it is the
+    version of the interface between the template and the image.
     """
     rows = [("arguments", items(template, "spec", "arguments", "parameters"))]
     rows += [(text(each, "name"), items(each, "inputs", "parameters")) for each in items(template, "spec", "templates")]
@@ -112,7 +112,7 @@ def _differences(one: Any, other: Any, path: str) -> Iterator[str]:
 
 
 def image(facts: Facts) -> Iterator[Row]:
-    """Check that a pod has run the step image, the only proof that the Nodes can pull it."""
+    """Check that a pod has already run the steps' container image. Only that proves that the Nodes can pull it."""
     site = facts.site
     found = facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
     steps = (each for each in items(found or {}, "spec", "templates") if not text(each, "name").startswith(PREFIX))

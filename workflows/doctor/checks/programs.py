@@ -19,7 +19,7 @@ LEAST: dict[str, tuple[Version, ...]] = {
     "workflow-controller": ((3, 7, 18), (4, 0, 10), (4, 1, 2)),
     "argo-events": ((1, 9, 6),),
 }
-"""Image name -> its oldest supported release, or the oldest in each of several release lines."""
+"""The oldest supported version of each controller, by image name. There may be one for each minor release."""
 
 IN_PLACE = "InPlaceUpdates"
 

@@ -1,4 +1,6 @@
-"""Check that a self-managed cluster can still grant permits while one of its workers is being replaced."""
+"""Check that the rollout's pods and Argo's controller have a Node to run on while a self-managed cluster replaces a
+worker.
+"""
 
 from collections.abc import Iterator
 

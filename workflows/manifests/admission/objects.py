@@ -1,8 +1,8 @@
 """Generate the admission gate's objects (CRD, RolloutPermits, policies and bindings), in installation order.
 
-A binding without its RolloutPermit rejects every update of the cluster's Machines and MachineSets. So the bindings are
-in the gate's last sync wave: Argo CD applies them last and prunes them first. All of the gate's waves come before those
-of a cluster's own manifests (-2 to 0).
+Argo CD applies the bindings last and prunes them first, because a binding without its RolloutPermit rejects every
+update of the cluster's Machines and MachineSets. The gate's sync waves all come before those of a cluster's own
+manifests (-2 to 0).
 """
 
 from guards.flags import read_parameters
@@ -45,8 +45,8 @@ def files(site: Site) -> dict[str, list[Manifest]]:
 def definition() -> Manifest:
     """Return the RolloutPermit CRD.
 
-    It has no clusterctl label. With one, `clusterctl move` would delete the RolloutPermit, which the admission policy's
-    binding still needs.
+    It deliberately has no clusterctl label. That label would make `clusterctl move` delete RolloutPermits that the
+    admission policy still needs.
     """
     head = _metadata(crd.NAME, -6, _NEVER_PRUNED)
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", head, spec=crd.spec())

@@ -27,9 +27,9 @@ from workflows.manifests.metadata import Manifest
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 SPELLED_OUT = 20
-"""The number of clusters above which the admission policy stops listing every cluster name in its CEL expressions.
+"""The largest number of clusters for which the admission policy's CEL expressions list every cluster by name.
 
-Above it, a condition that applies to most clusters lists only the clusters to which it does not apply.
+With more clusters, a condition that holds for most of them lists only the exceptions.
 """
 
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
@@ -135,8 +135,8 @@ class GatedDelete:
         """Return a CEL expression that matches the control-plane provider's DELETE of a Machine in a rollout or
         scale-down.
 
-        It matches only Machines that have the provider's pre-terminate hook. Deleting the whole control plane therefore
-        does not match, because the provider then removes that hook first.
+        The Machine must have the provider's pre-terminate hook. When the whole control plane is deleted, the provider
+        removes that hook first, so those deletes do not match.
         """
         clauses = [
             clusters,
@@ -158,7 +158,7 @@ def _is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
     """Return a CEL expression that is true if the request's cluster is in `names`.
 
     `clusters` lists every cluster that the admission policy covers. If `names` is long and holds most of them, the
-    expression takes the shorter form "not one of the other clusters".
+    expression instead excludes the remaining clusters, which is shorter.
     """
     if len(names) > max(SPELLED_OUT, len(clusters) / 2):
         others = sorted(set(clusters) - set(names))

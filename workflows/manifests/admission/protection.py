@@ -183,9 +183,9 @@ def binding_spec(namespace: str, cluster: str) -> Manifest:
 def scale_binding_spec(namespace: str) -> Manifest:
     """Return the spec of the binding for the admission policy that limits scale-downs.
 
-    One binding covers all protected clusters of a namespace. It allows the scale-down if there is no RolloutPermit,
-    because clusters in watch mode have none. A cluster in enforce mode whose RolloutPermit is missing is still safe,
-    because the gate then blocks its machine removals.
+    One binding covers all protected clusters of a namespace. It allows a scale-down if there is no RolloutPermit, as in
+    watch mode. This is also safe in enforce mode, where the gate blocks all machine removals if the RolloutPermit is
+    missing.
     """
     selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}
     return {

@@ -32,8 +32,8 @@ CHANGING = ("kustomize", "directory", "plugin", "helm")
 def applications(item: Object, context: Context) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
-    Some template values, and any `templatePatch`, cannot be resolved offline. That is an error if it may change
-    machines. Otherwise they are only added to `context.elsewhere`, the list of content that `verify` could not read.
+    Some template values, and any `templatePatch`, cannot be resolved offline. If they could affect machines, they are
+    reported as errors. If not, they are only listed as unread content in `context.elsewhere`.
     """
     made = list(_made(item, context))
     if not any(each.judged for applier, _ in made for each in applier.objects):
@@ -75,12 +75,11 @@ def _generate(item: Object) -> str:
 
 
 def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
-    """Add a finding to `applier` for each part of the ApplicationSet `item` that `verify` cannot resolve offline.
+    """Add a finding to a generated Application (`applier`) for each part of its ApplicationSet that cannot be resolved
+    offline.
 
-    `applier` is one Application generated from the set, and is also the return value. It gets no findings if it has no
-    objects that `verify` checks.
-
-    All Applications of the set get identical findings, so the user sees each finding only once.
+    Return the Application. It gets no findings if it has no objects that `verify` checks. The findings are the same for
+    all Applications of the set, so that they are merged in the report.
     """
     if any(each.judged for each in applier.objects):
         unread = [

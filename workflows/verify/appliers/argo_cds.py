@@ -19,10 +19,9 @@ SETTINGS = "argocd-cm"
 
 
 class Spot:
-    """The file paths that are associated with a manifest, such as its own file and the file of the Application that
-    applies it.
+    """The location of a manifest in the repository: its own file, and related files such as that of its Application.
 
-    If a repository configures several Argo CD instances, these paths are used to pick the one whose files are nearest.
+    If the repository configures several Argo CD instances, the manifest is assigned to the one with the nearest files.
     """
 
     def __init__(self, paths: Iterable[str]) -> None:
@@ -31,10 +30,9 @@ class Spot:
         self._names = {name for path in found for name in path.parts}
 
     def nearness(self, other: "Spot") -> tuple[int, int]:
-        """Return how close two repository locations are, as (number of shared folders, number of shared names in their
-        paths).
+        """Return how close two paths in the repository are: (folders in common, names in common).
 
-        The second number makes argocd/north count as near apps/north.yaml, because both contain "north".
+        For example, argocd/north and apps/north.yaml have the name "north" in common.
         """
         return len(self._folders & other._folders), len(self._names & other._names)
 
@@ -72,10 +70,9 @@ class ArgoCds:
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """Return the Argo CD instances that may sync this object.
 
-        None in the list stands for an instance whose argocd-cm is not in the repository.
-
-        If several instances are equally likely, all are returned, so that `verify` checks the settings of each.
-        Checking one too many is harmless, whereas a missing setting in the right instance can block a sync forever.
+        None in the list stands for an instance whose argocd-cm is not in the repository. If several instances are
+        equally likely, all are returned. `verify` then checks each one, because a missing setting in the real instance
+        can block a sync forever.
         """
         if len(self.known) < 2:
             return [*self.known] or [None]

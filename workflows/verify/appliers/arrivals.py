@@ -32,9 +32,9 @@ class Arrival:
     around: list[Object]
     """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
     home: str = ""
-    """The folder that identifies the management cluster of this top-level Argo CD Application or Flux Kustomization.
+    """For a top-level Argo CD Application or Flux Kustomization, the folder that identifies its management cluster.
 
-    Empty if the object is not top-level (another one applies it), or if the repository has only one cluster.
+    Empty if another object applies this one, or if the repository has only one cluster.
     """
     start: str = ""
     """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
@@ -65,8 +65,7 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
     """Return all Applications, Flux Kustomizations and HelmReleases in the repository, each with the objects that it
     applies.
 
-    The search starts from the objects in `first`. These are read directly from the files, without any patches from Argo
-    CD or Flux.
+    The search starts from `first`: the manifests as read from the files, before Argo CD or Flux patches them.
     """
     arrivals = [
         Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)

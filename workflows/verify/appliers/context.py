@@ -62,11 +62,11 @@ class Context:
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
     def referred(self, entry: Node, by: Object, around: list[Object]) -> Object | None:
-        """Return the ConfigMap or Secret that the Flux object `by` refers to in `entry`, such as a `valuesFrom` item.
-        None if not found.
+        """Return the ConfigMap or Secret named in `entry`, such as a `valuesFrom` item of the Flux object `by`, or
+        None.
 
-        A repository with several clusters can hold several objects with that name. Those in `around`, which are applied
-        together with `by`, are preferred. Among several matches, the one in the nearest file wins.
+        Several clusters may each have an object with that name. Prefer those in `around`, the objects applied together
+        with `by`. Then prefer the one whose file is nearest to the file of `by`.
         """
         named = self._named(around, entry) or self._named(self.known, entry)
         found = [item for item in named if item.namespace in ("", by.namespace)]

@@ -20,9 +20,10 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import APPLIERS, Key, Object
 
 ONCE = {*APPLIERS, *((kind.group, kind.name) for kind in (CLUSTER, WORKFLOW_TEMPLATE_KIND)), ("", "ConfigMap")}
-"""The kinds of objects whose duplicate definitions show that two files are meant for different management clusters.
+"""The kinds of objects that a management cluster never defines twice under one name. Among ConfigMaps, only argocd-cm
+counts.
 
-One cluster would not define the same object of such a kind twice. Among ConfigMaps, only argocd-cm counts.
+Two files that define the same such object must be meant for different management clusters.
 """
 Brought = dict[tuple[str, Key], str]
 """A mapping that shows where each object is defined.
@@ -80,11 +81,10 @@ def _are_several(roots: list[Root]) -> bool:
 
 
 def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
-    """Guess the management cluster of each file or kustomization in the folder `home` that a user applies by hand, and
-    return an ID for each.
+    """Map each manually applied file or kustomization in the folder `home` to an ID of its guessed management cluster.
 
-    The repository does not name these clusters. The first cluster gets the folder's name as its ID, so that this ID
-    stays the same when a second cluster is added.
+    The repository does not name these clusters. The first one's ID is the folder's name, so it stays the same when a
+    second cluster is added.
     """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)

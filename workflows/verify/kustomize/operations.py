@@ -8,7 +8,10 @@ from workflows.yamls.located import Node
 from workflows.yamls.reading import TooMany
 
 COPIED = 100_000
-"""The maximum number of values that one operation may copy. Each copy of a value into itself doubles its size."""
+"""The maximum number of values that one JSON patch operation may copy.
+
+Without a limit, repeatedly copying a value into itself would double its size each time.
+"""
 
 
 def operated(target: Node, operations: Node) -> Node:

@@ -31,7 +31,10 @@ _TERM = re.compile(
 
 _SLOW = re.compile(r"\)[*+?{]|\\[1-9]")
 _REPEATED = re.compile(r"[*+{]")
-"""Matches repetition operators, to reject slow patterns. Go's regex engine is linear, but Python's can hang."""
+"""Matches the repetition operators in a patch target's regular expression.
+
+A pattern with too many is rejected, because Python's regex engine could hang on it, unlike Go's.
+"""
 
 
 def effective(item: Object, namespace: str) -> str:

@@ -62,7 +62,7 @@ def patched(
 
 
 def apart(items: list[Object]) -> list[Object]:
-    """Return the items unchanged, or raise NoFit if two have the same identity."""
+    """Return the objects unchanged, or raise NoFit if two have the same apiVersion, kind, namespace and name."""
     seen = set[Identity]()
     for item in items:
         if identity(item) in seen:
@@ -159,9 +159,9 @@ def renamed(item: Object, prefix: str, suffix: str) -> Object:
 
 
 def scaled(items: list[Object], replica: Node) -> list[Object]:
-    """Apply one `replicas:` entry.
+    """Apply one entry of a kustomization's `replicas:` list.
 
-    Raises NoFit if no scalable object has the name; MachineDeployments are not scalable.
+    Raises NoFit if no object that kustomize can scale has the entry's name. kustomize cannot scale MachineDeployments.
     """
     wanted, count = replica.text("name"), replica.entries().get("count", Node(0, replica.place))
     meant = [item for item in items if item.kind in SCALED and wanted in {name for *_, name in identities(item)}]

@@ -86,10 +86,10 @@ def unlisted(tree: Tree) -> Iterator[Finding]:
 
 
 def ignored(tree: Tree) -> Iterator[Finding]:
-    """Yield an error for each build that needs a file that git ignores, because no other clone could build it.
+    """Yield an error for each build that needs a git-ignored file, because the build would fail in any other clone.
 
-    There are two exceptions. The files of a Helm chart need not be in git, because they are fetched. Neither do the
-    secret input files of a build that a user applies by hand.
+    Two kinds of file may be git-ignored: Helm charts, which are fetched, and the secret inputs of a build that a user
+    applies by hand.
     """
     if not tree.in_git(tree.folder):
         return

@@ -1,4 +1,6 @@
-"""Rules for the orchestrator's own manifests in the tree: the WorkflowTemplate's mutex and the triggers of a run."""
+"""The `verify` rules for this tool's own Argo manifests: the WorkflowTemplate's mutex and the
+triggers that start runs.
+"""
 
 import json
 from collections.abc import Iterator

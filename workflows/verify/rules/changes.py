@@ -27,8 +27,8 @@ IN_PLACE = {
 }
 """The fields of an infrastructure template that may be edited without creating a new template, by kind.
 
-Metadata may always be edited. Metal3's controller copies `nodeReuse` and `automatedCleaningMode` to existing machines.
-With `nodeReuse`, a Metal3 pool can roll out without a spare machine.
+Metadata may always be edited. Metal3 applies edits of `automatedCleaningMode` and `nodeReuse` (which allows a rollout
+without a spare machine) to existing machines.
 """
 
 
@@ -65,9 +65,9 @@ def diff(since: str, place: Place) -> str:
 def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
     """Yield (new, old) for each object that also exists in the earlier commit.
 
-    An object is normally matched by its file and by the Application or Kustomization that applies it, so objects of
-    separate installations are not paired just because they share a name. An object that has moved is matched by name.
-    Making its namespace explicit does not prevent a match.
+    Separate installations may reuse a name, so objects are first paired by file and by the Application or Kustomization
+    that applies them. An object that has moved is paired by name. A namespace that was only made explicit does not
+    count as a difference.
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}

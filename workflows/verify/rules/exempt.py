@@ -1,6 +1,6 @@
 """Find the pools that the repository's WorkflowTemplate lists as `exempt`.
 
-Runs accept any strategy and size for those.
+An exempt pool may have any rollout strategy and any size.
 """
 
 from collections.abc import Mapping

@@ -11,10 +11,10 @@ from workflows.verify.tree import PLACEHOLDER, Applied, Tree
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
-"""A dummy grouping key that matches no real name.
+"""A dummy key for the objects to skip when objects are grouped by name. It matches no real name.
 
-For example, when the repository's objects are grouped to find MachineDeployments by cluster name, objects of all other
-kinds get this key. The same is done to find Clusters by control-plane name.
+For example, when MachineDeployments are grouped by cluster name, or Clusters by control-plane name, all other kinds get
+this key.
 """
 
 

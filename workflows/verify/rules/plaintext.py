@@ -89,8 +89,8 @@ def _secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Ite
 def _encrypt(item: Object, place: Place) -> str:
     """Return the shell command with which a user can encrypt the Secret's file.
 
-    sops cannot encrypt a file twice. So for a file that is already partly encrypted, the command opens two editors in
-    turn. The user deletes the plaintext in the first, and enters it again in the second, which is sops.
+    sops cannot encrypt a file that is already partly encrypted. For such a file, the command opens an editor in which
+    the user deletes the plaintext value, and then opens sops, in which the user enters it again.
     """
     file = shell.path(item.path)
     if item.root.at("sops"):

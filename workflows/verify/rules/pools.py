@@ -58,8 +58,8 @@ def pools(tree: Tree) -> Iterator[Finding]:
 def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
     """Yield findings about a pool's rollout strategy and size.
 
-    A pool that is exempt from the gate is reported only if it is malformed. A MachineDeployment with the OnDelete
-    strategy is normally an error, but only a warning in enforce mode.
+    Pools that are exempt from the gate are checked only for malformed fields. A MachineDeployment's OnDelete strategy
+    is a warning in enforce mode, and an error otherwise.
     """
     for found in _pool(pool):
         if found.rule == "malformed" or not is_exempt(tree, applier, item, pool):

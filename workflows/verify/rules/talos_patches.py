@@ -33,9 +33,8 @@ def patches(tree: Tree) -> Iterator[Finding]:
 def _of_server(server: Object, pools: Sequence[sidero.SideroPool], chains: "_Chains") -> Iterator[Finding]:
     """Yield the problems in a Sidero Server's Talos patches.
 
-    The patches are checked once for each pool that may use the Server, on top of that pool's own patches. A problem is
-    lowered to a warning if it is uncertain whether the Server joins that pool, and the patches work for another
-    candidate pool.
+    The patches are checked on top of those of each pool that may use the Server. A problem is only a warning if the
+    Server might instead join another pool, for which the patches work.
     """
     results = []
     for pool in pools:

@@ -1,8 +1,8 @@
 """Check that templates, MachineDeployments and the control plane are applied in that order.
 
 Argo CD applies one sync wave after another. It has no health check for a bootstrap template or a TalosControlPlane, so
-after those it starts the next wave in two seconds. Whether it waits for a MachineDeployment is checked by the
-`health-override` rule. Separate Applications are applied in no particular order.
+their waves end after two seconds. The `health-override` rule checks whether Argo CD waits for a MachineDeployment.
+Separate Applications are applied in no particular order.
 
 Flux applies the objects of one Kustomization at once, and orders Kustomizations by `dependsOn`.
 """

@@ -6,8 +6,8 @@ from guards.core.verdict import Finding, Verdict
 from guards.shared.hooks import parse_hooks
 
 MOST_PODS = 10
-"""The maximum number of Workflow pods that run for one machine's replacement. It includes the pods for one wait, but
-not those of hooks.
+"""The maximum number of pods that the Workflow runs for one machine's replacement. This allows for one wait, such as an
+approval, and excludes hook pods.
 
 Progress estimates assume this maximum, so that they never overstate progress.
 """
@@ -25,8 +25,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 def progress(poll: Poll) -> tuple[int, int]:
     """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    Normally they count machines. But the Workflow may start extra pods that run each machine's hooks and display its
-    progress. In that case the result is (0, the estimated number of those pods that have yet to run).
+    Normally they count machines. If the Workflow starts extra pods for each machine, to run its hooks and show its
+    progress, the result is (0, the estimated number of pods still to run).
     """
     through, total = _machines(poll)
     if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):

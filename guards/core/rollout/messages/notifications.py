@@ -96,8 +96,8 @@ def _held(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 def waiting(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[Message]:
     """Yield urgent notifications about a rollout that needs an operator.
 
-    That is the case if too many workers are down, if the run has waited too long for something such as an approval, or
-    if the rollout is paused or stalled. A pause or stall is notified once, and again only after further progress.
+    The possible causes are too many workers down, an overdue wait such as for an approval, a pause, and a stall. A
+    pause or stall is notified only once, until the rollout makes progress again.
     """
     last, namespace = poll.memory.progress[scope], poll.parameters.cluster_namespace
     if violation := poll.memory.workers_violation:
@@ -127,10 +127,10 @@ def _overdue(poll: Poll) -> Iterator[Message]:
 
 
 def _way_out(poll: Poll, wait: Wait) -> str:
-    """Return the command with which an operator can skip the delay `wait`, so that the rollout continues.
+    """Return the command with which an operator can skip the delay `wait`.
 
-    If a machine's removal is being delayed, the command is `gate open` for that machine. Otherwise it is a kubectl
-    command that deletes the stored record of the unfinished machine replacement.
+    If the delay blocks a machine's removal, this is `gate open` for that machine. If it blocks no removal, this is a
+    kubectl command that deletes the record of an unfinished machine replacement.
     """
     held = (m for turn in plan(poll) if wait in turn.waits for removal in turn.removals for m in removal.machines)
     if machine := next(held, None):

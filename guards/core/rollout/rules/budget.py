@@ -68,12 +68,11 @@ def over_budget(counts: Counts, poll: Poll) -> Iterator[Finding]:
 
 
 def _over_budget_in_slots(poll: Poll) -> Iterator[str]:
-    """Yield the name of each unavailability budget that is exceeded because too many replicas have no available
-    machine.
+    """Yield the name of each unavailability budget that is exceeded by missing or unavailable machines.
 
-    Three cases do not count against a budget: replicas that are missing because of scaling, machines that only appear
-    down because the workload cluster is unreachable, and a new control-plane machine that is still starting while the
-    next old one is deleted.
+    Machines that are missing because of scaling do not count. Neither do those that only appear down because the
+    workload cluster is unreachable. A new control-plane machine that is still starting while the next old one is
+    deleted is also exempt.
     """
     for counts in filter(None, (*budgets(poll), other_budget(poll))):
         if counts.unexplained_slots > counts.allowed:

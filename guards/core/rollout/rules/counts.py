@@ -53,21 +53,20 @@ class Counts:
 
     @property
     def explained(self) -> int:
-        """Return how many machines are not Ready for an accepted reason, and so do not count against the budget.
+        """Return how many not-Ready machines are excused from the unavailability budget.
 
-        There are three accepted reasons. The pool is scaling. The workload cluster is unreachable (rule G4). Or a new
-        control-plane machine is still starting while the next one is deleted (rule G3).
+        A machine is excused while its pool is scaling or the workload cluster is unreachable (rule G4). A new
+        control-plane machine is also excused if it is still starting while the next one is deleted (rule G3).
         """
         return len(self._excused())
 
     @property
     def unexplained_slots(self) -> int:
-        """Return how many replicas have no available machine and count against the unavailability budget.
+        """Return how many replicas count against the unavailability budget because they have no available machine.
 
-        A replica does not count if it is missing because of scaling, or because the workload cluster is unreachable. A
-        new control-plane machine that is still starting while the next old one is deleted does not count either.
-
-        A surplus machine is not one of the desired replicas, so deleting it does not lower the count.
+        Three cases are left out: replicas missing because of scaling, replicas hidden by a workload API outage, and a
+        new control-plane machine that is starting while the next old one is deleted. Deleting a surplus machine does
+        not lower the count, because it is not one of the desired replicas.
         """
         return self.missing - self.uncreated - sum(m.deleting_since is None for m in self._excused())
 
@@ -99,10 +98,9 @@ def _budgets(poll: Poll) -> tuple[Counts, ...]:
 
 
 def other_budget(poll: Poll) -> Counts | None:
-    """Return the budget counts of the machines that this run does not roll out, such as the workers in a
-    control-plane-only run.
+    """Return the budget counts of the machines that this run does not roll out, or None if their pools were not read.
 
-    Return None if their pools were not read. No other run supervises those machines meanwhile, because this run holds
+    For example, a control-plane-only run also counts the workers, because no other run can watch them while it holds
     the cluster's mutex.
     """
     return poll.once(_other_budget)
@@ -181,10 +179,9 @@ def _uncreated(pool: Pool, poll: Poll) -> int:
 
 
 def handover_ends_in(counts: Counts, poll: Poll) -> timedelta | None:
-    """Return the time left until the run stops tolerating that one control-plane machine is starting while another is
-    being deleted (rule G3).
+    """Return how much longer one control-plane machine may be starting while another is being deleted (rule G3).
 
-    Return None if no two machines are in that situation.
+    Return None if there is no such pair of machines.
     """
     if counts.handover is None or poll.memory.handover is None:
         return None

@@ -12,14 +12,11 @@ from guards.shared.canary import pool_key
 
 
 def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
-    """Return a snapshot in which the pools that the run does not roll out are omitted or marked.
+    """Return a snapshot in which the pools that the run does not roll out are omitted or marked. This is idempotent.
 
-    An exempt worker pool is omitted. An exempt control plane is marked as exempt.
-
-    Enforce mode has two more cases. The machines of an OnDelete worker pool count as up to date. A worker pool with an
-    unsupported rollout strategy gets an explanation in its field `wrong_strategy`.
-
-    The function is idempotent.
+    An exempt worker pool is omitted, and an exempt control plane is marked as exempt. In enforce mode, the machines of
+    an OnDelete worker pool are marked as up to date, and a worker pool with an unsupported strategy gets an explanation
+    in `wrong_strategy`.
     """
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
@@ -46,12 +43,12 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
 
 
 def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    """Return the snapshot, updated for a worker pool whose rollout strategy is unsupported or OnDelete.
+    """Return the snapshot with this worker pool marked if the run cannot roll it out because of its strategy.
 
-    If the strategy is unsupported, the reason is stored in the pool's `wrong_strategy`.
+    A pool with an unsupported strategy gets an explanation in `wrong_strategy`.
 
-    If it is OnDelete, the pool's machines are marked as up to date, because an operator replaces them, not the run.
-    They still count against the unavailability budget, and their replacements are tracked.
+    The machines of an OnDelete pool are marked as up to date, because an operator replaces them. They still count
+    against the unavailability budget, and their replacements are tracked.
     """
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(each.text for each in strategy_of(pool))

@@ -17,7 +17,7 @@ from guards.shared.hooks import Phase, parse_hooks, pool_name
 
 
 def due_hooks(poll: Poll, step: Scope) -> Iterator[str]:
-    """Yield the name of each machine for which the rollout is waiting only until its hooks have run."""
+    """Yield the name of each machine whose replacement is waiting for its hooks to run, and for nothing else."""
     yield from (each.machine for record in open_replacements(poll) if is_due(poll, record) for each in record.pending)
     for turn in plan(poll):
         for removal in turn.removals:
@@ -69,11 +69,10 @@ def hook_failure(poll: Poll, step: Scope) -> Finding | None:
 
 
 def _added_since_the_start(poll: Poll) -> Iterator[str]:
-    """Yield the names of the hooks that were added to the config after this Workflow started, so that it has no
-    template for them.
+    """Yield the names of the configured hooks that this Workflow has no template for, because they were added later.
 
-    This can happen because a large configuration is read from a live ConfigMap, while a Workflow keeps the templates
-    that it started with.
+    A Workflow keeps the templates that it started with, but it reads a large configuration from a ConfigMap that can
+    change during the run.
     """
     templates = poll.memory.workflow.display.templates
     for pool in parse_hooks(poll.parameters.hooks).values() if templates else ():

@@ -45,10 +45,9 @@ def _bad_end(ended: LastRun, poll: Poll, ledger: LeaseState) -> Iterator[Finding
 
 
 def _has_only_scaled(pool: Pool, poll: Poll, ledger: LeaseState) -> bool:
-    """Return whether this worker pool has only been scaled since the last run failed, and had nothing to replace in
-    that run.
+    """Return whether this worker pool took no part in the last, failed rollout and has only been scaled since.
 
-    If so, the failure was in another pool, and scaling this one cannot have fixed it.
+    Such scaling does not count as a fix, because the failure was in another pool.
     """
     pins = ledger.progress.pinned if ledger.progress else {}
     idle = pool.uid in pins and pins[pool.uid].idle and not is_replacing(poll, pool)

@@ -12,7 +12,10 @@ from guards.parameters import Scope
 from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
 
 _KEPT_BY_FLUX = "--field-manager=flux-client-side-apply"
-"""A field manager flag whose changes survive a Flux sync. Flux removes the fields of managers named kubectl*."""
+"""The kubectl flag that keeps Flux from undoing a change.
+
+A Flux sync removes fields whose field manager is named kubectl*.
+"""
 _DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
@@ -72,7 +75,7 @@ def pause_updates(snapshot: Snapshot) -> tuple[str, ...]:
     """Return the command that pauses the whole Cluster, if an in-place update is running in a pool that the gate does
     not block.
 
-    The Machine controller performs in-place updates, and neither pausing the pool nor annotating the Cluster stops it.
+    The Machine controller performs such updates. It keeps going if you only pause the pool or annotate the Cluster.
     """
     cluster = snapshot.cluster
     if not any(_has_active_update(snapshot, pool) and not is_held(snapshot, pool) for pool in snapshot.pools):

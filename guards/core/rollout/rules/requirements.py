@@ -79,8 +79,8 @@ def provider_fits(poll: Poll) -> Iterator[Finding]:
 def remediation_is_supported(poll: Poll) -> Iterator[Finding]:
     """Refuse the run if `maxRemediations` is above 0 but the cluster does not support remediation.
 
-    The check is skipped if the config file names the wrong control-plane provider. The value may then only be that
-    provider's default, which should not block a rollout of the workers.
+    The check is skipped if the config file names the wrong control-plane provider. `maxRemediations` may then come from
+    the wrong provider's defaults, which is no reason to block a rollout of the workers.
     """
     snapshot, asked = poll.snapshot, poll.parameters.max_remediations
     if asked and snapshot.no_remediation and not snapshot.wrong_provider:
@@ -131,7 +131,8 @@ def one_deployment_at_a_time(poll: Poll) -> Iterator[Finding]:
 
 
 def one_scope_at_a_time(poll: Poll) -> Iterator[Finding]:
-    """Refuse a watch-mode run if the control plane and the workers are both outdated and share one budget.
+    """In watch mode, refuse a run if both the control plane and the workers are outdated and share one unavailability
+    budget.
 
     Cluster API would roll them out at the same time.
     """
@@ -225,10 +226,10 @@ def configuration(poll: Poll) -> Iterator[Finding]:
 
 
 def budget_left(poll: Poll) -> Iterator[Finding]:
-    """Refuse to start a run if as many machines as may be unavailable are already down, and are not being replaced.
+    """Refuse to start a run if the unavailability budget is already used up by down machines that are not being
+    replaced.
 
-    This is checked only before a run. An old machine that fails during a run is handled by rule G2, which limits the
-    number of machines that are not Ready.
+    This is checked only before a run. During a run, rule G2 limits the number of machines that are not Ready.
     """
     if has_repairs(poll):
         return
@@ -246,8 +247,8 @@ def budget_left(poll: Poll) -> Iterator[Finding]:
 def down_by_itself(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is down for a reason other than deletion, an in-place update or starting up.
 
-    An outdated machine can count as starting up only if it is the newest of its pool. That happens when a new commit
-    arrives while the machine boots.
+    The newest machine of a pool may be starting up even if it is outdated, because a commit can arrive while it boots.
+    Other outdated machines never count as starting up.
     """
     if machine.deleting_since is not None or not counts_as_down(machine, poll):
         return False

@@ -1,8 +1,7 @@
 """Decide whether machines are missing because of a scale-up or because a rollout failed.
 
-The preflight step needs this when it finds no outdated machine. A single poll often cannot distinguish the two cases.
-Preflight therefore succeeds at once only if there is evidence of scaling, and otherwise waits for the missing machines
-to appear.
+Preflight asks this when it finds no outdated machine. With evidence of scaling, it succeeds at once. Without it,
+preflight waits for the missing machines, because one poll often cannot tell the two cases apart.
 """
 
 from guards.core.lease_state import LeaseState
@@ -61,10 +60,9 @@ def _cannot_have_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
 
 
 def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
-    """Return whether a scale-up has not begun yet: the existing machines are healthy, and the controller has added
-    none.
+    """Return whether a scale-up has not begun yet: the pool's machines are healthy, and no new one has been created.
 
-    This is how a scaled-up pool looks in the preview of the `plan` command.
+    The `plan` command sees a pool in this state when it previews a scale-up.
     """
     machines = _machines(poll, pool)
     if pool.paused or not all(map(is_available, machines)):

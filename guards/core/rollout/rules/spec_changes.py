@@ -48,11 +48,10 @@ def changed(poll: Poll) -> Iterator[Finding]:
 def supervised(poll: Poll) -> dict[str, int]:
     """Return the latest generation of each pool that this run monitored, by pool UID.
 
-    If this run fails, these generations make the next run require `--acknowledge`.
+    If this run fails, the next run for these generations needs `--acknowledge`.
 
-    The result is empty, so that no acknowledgement is needed, if the run kept within its budget and ends for one of
-    three reasons: the cluster changed mid-run, a hook failed, or a removal is blocked by something that waiting cannot
-    resolve.
+    Harmless failures need no acknowledgement, so they return an empty result. A failure is harmless if the budget was
+    kept and the cause is a mid-run change to the cluster, a failed hook or a permanently blocked removal.
     """
     final = dead_end(poll) or hook_failure(poll, Scope.WORKERS) or has_failed_hook(poll)
     is_another = poll.memory.pinned and (any(changed(poll)) or final) and not any(violations(poll))
@@ -62,8 +61,8 @@ def supervised(poll: Poll) -> dict[str, int]:
 def _ends_a_run(refusal: Finding, poll: Poll) -> bool:
     """Return whether a configuration problem that is found after a spec change fails the run.
 
-    A paused pool or Cluster does not fail the run, which waits instead. The spec change may itself be the pause, or an
-    operator may have paused right after it.
+    A paused pool or Cluster, for example, only makes the run wait. Pausing can itself be a spec change, and an operator
+    may also pause right after one.
     """
     if poll.parameters.enforce and refusal.rule == "hold":
         return False  # it ends the run only after the current machine

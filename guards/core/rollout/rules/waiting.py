@@ -40,8 +40,8 @@ nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 1
 LONGEST_RECHECK = timedelta(hours=12)
 """The longest time that a run stays suspended before it evaluates a failing health check again.
 
-The run suspends itself so that it does not count towards `maxConcurrentClusters`, and another cluster can roll out
-meanwhile. Each suspension lasts a quarter of the time that the run has already waited, up to this limit.
+Each suspension lasts a quarter of the time already waited, up to this limit. A suspended run frees its
+`maxConcurrentClusters` slot for another cluster.
 """
 
 
@@ -85,10 +85,10 @@ def _first_in_line(poll: Poll, step: Scope) -> Turn | None:
 
 
 def _is_at_rest(poll: Poll, pool: Pool, held: set[str]) -> bool:
-    """Return whether the pool has all its machines, and all of them have been available long enough to count as stable.
+    """Return whether the pool has all its machines, and each has been available long enough to count as stable.
 
-    Three kinds of machines are ignored: unavailable ones that are waiting to be removed (their UIDs are in `held`),
-    surplus workers that have not come up, and workers that cannot be created until the control plane is upgraded.
+    This ignores the machines in `held`, which are unavailable and waiting to be removed. It also ignores surplus
+    workers that have not come up, and workers that cannot be created until the control plane is upgraded.
     """
     down = {m.uid for m in poll.snapshot.machines_in(pool) if not is_stable(m, poll)}
     complete = remaining(poll, pool) + blocked_replicas(poll, pool) + len(down & held) >= pool.replicas
@@ -124,9 +124,9 @@ def suspension(poll: Poll, step: Scope) -> Wait | None:
 def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
     """Return a reason to suspend the run if it has been blocked for a long time, or None otherwise.
 
-    Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run counts as
-    blocked while a health check or precondition fails. It also does while a soak time, or the time for which a check
-    must pass (`stableFor`), keeps restarting.
+    Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run is blocked
+    by a failing health check or precondition, or by a timer that keeps restarting: a soak time or a check's
+    `stableFor`.
     """
     found = only_waits(poll, step)
     failing = next(iter([*filter(is_precondition, found), *filter(is_failing, found), *restarted(poll, found)]), None)

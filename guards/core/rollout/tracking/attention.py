@@ -1,6 +1,4 @@
-"""Track how long a run has waited for something that may need an operator, such as an approval or a failing health
-check, and decide when to alert.
-"""
+"""Decide when to alert an operator that a run has waited too long, such as for an approval or a health check."""
 
 from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
@@ -32,8 +30,8 @@ def may_need_a_person(wait: Wait) -> bool:
 def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime | None:
     """Return when the run began to wait for something that may need an operator, such as a failing health check.
 
-    None if the run is not waiting for such a thing. The time is not reset if a check passes briefly or a machine flaps.
-    The caller stores the result in `RunState.held_since` for the next poll.
+    Return None if there is no such wait. The time is kept between polls in `RunState.held_since`, and is not reset if a
+    check passes briefly or a machine flaps.
     """
     waits, since = tuple(waits), poll.memory.held_since
     if any(_was_approved(poll, each) for each in poll.memory.waits):
@@ -47,8 +45,7 @@ def held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> datetime |
 def stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:
     """Estimate when the health checks will have been passing for their whole `stableFor` period.
 
-    The first estimate is saved in `RunState.stable_at`, and later polls reuse it. It is kept even if the rollout
-    briefly waits for an unavailable machine instead of a health check.
+    Later polls reuse the first estimate (`RunState.stable_at`), even after a brief wait for an unavailable machine.
     """
     if moving or _without_checks(waits) or any(map(is_failing, waits)):
         return None

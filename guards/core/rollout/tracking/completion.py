@@ -111,8 +111,8 @@ def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
 def blocker(snapshot: Snapshot, pool: Pool) -> str:
     """Return the controller's message about why the pool's rollout is blocked, or "" if there is none.
 
-    The message is ignored if the pool has all its machines but one is unavailable, because that machine already
-    explains the delay.
+    Also return "" if no machine is missing and at least one is unavailable: the unavailable machine already explains
+    the delay.
     """
     machines = snapshot.machines_in(pool)
     if not pool.blocked or not snapshot.once(_all_pools)[pool.scope, pool.name]:

@@ -31,10 +31,11 @@ OUTAGE_LIMIT = timedelta(minutes=10)
 
 
 def counts_as_ready(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine counts as Ready for the unavailability budget (rules G2 and G5 only).
+    """Return whether the machine counts as Ready for the unavailability budget. Only the budget rules G2 and G5 use
+    this.
 
-    A machine whose status has gone stale keeps its last Ready value for one minute (KEPT_LIMIT). A machine counts as
-    not Ready as soon as it is annotated for an in-place update, even before its Ready condition changes.
+    A machine whose status is stale keeps its last Ready value for one minute (KEPT_LIMIT). A machine that is annotated
+    for an in-place update counts as not Ready, even if its Ready condition is still True.
     """
     if machine.updating:
         return False
@@ -46,10 +47,10 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
 
 
 def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
-    """Return whether to treat a machine as Ready when this pod has only ever seen a stale status for it.
+    """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
 
-    The result is True if the stale status is Ready. It is also True if an earlier pod of the run last saw the machine
-    available, except while the workload cluster is unreachable. Such an outage is handled separately, by rule G4.
+    It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
+    pod's observation is not used while the workload cluster is unreachable, because rule G4 covers that case.
     """
     remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
     return machine.ready is Ready.TRUE or remembered
@@ -66,9 +67,9 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
 def explained_by_outage(machine: Machine, memory: RunState) -> bool:
     """Return whether the machine appears not Ready only because the workload cluster is unreachable (rule G4).
 
-    This is used only to keep such a machine from counting against the unavailability budget (rules G2 and G5). It no
-    longer applies once the machine reports a current status. It never applies to a machine that was created after the
-    cluster was last seen reachable.
+    The only effect is that the machine does not count against the unavailability budget (rules G2 and G5). The result
+    is False once the machine reports a current status, and for a machine created after the cluster was last seen
+    reachable.
     """
     if memory.outage_since is None or not may_serve(machine):
         return False
@@ -83,8 +84,7 @@ def _was_handed_over(machine: Machine, memory: RunState) -> bool:
     """Return whether this new control-plane machine was still starting when the workload cluster became unreachable,
     and its status has not been updated since.
 
-    Rule G3 lets one new machine be not Ready while the next old machine is being deleted. The result is False for every
-    other machine.
+    This applies only to the one machine that may be not Ready while the next old machine is being deleted (rule G3).
     """
     if memory.handover is None or memory.handover.starting != machine.uid:
         return False
@@ -115,10 +115,11 @@ def _was_available(machine: Machine, memory: RunState) -> bool:
 
 
 def _was_starting(machine: Machine, memory: RunState) -> bool:
-    """Return whether this new machine was still starting when a workload API outage began.
+    """Return whether the workload cluster's API just recovered from an outage that began while this new machine was
+    starting.
 
-    This can be True only just after the API has become reachable again. The machine may have become Ready during the
-    outage, although its status does not show that yet. Cluster API may then already be replacing the next machine.
+    The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
+    another.
     """
     way = memory.milestones.get(machine.uid)
     known = memory.good_at is not None and machine.created_at <= memory.good_at
@@ -179,8 +180,8 @@ def note_seen(poll: Poll) -> RunState:
 def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
     """Yield each machine's UID and last known Ready value.
 
-    A machine eventually counts as not Ready if its status stops being updated while the workload cluster is reachable.
-    It still counts as not Ready if the cluster becomes unreachable afterwards.
+    If a machine's status stays out of date while the workload cluster is reachable, the value becomes False. A later
+    outage of the cluster does not reset it.
     """
     memory = poll.memory
     for machine in machines:

@@ -1,8 +1,8 @@
-"""Track the overlap in which a new control-plane machine is still starting while the next old one is being deleted.
+"""Track a handover: a new control-plane machine is still starting while the next old one is already being deleted.
 
-The provider deletes the next machine once the new one has a Node and an etcd member, without waiting for Ready. So this
-overlap, called a handover, is tolerated for a limited time (rule G3). The run remembers the two machines when it first
-sees the overlap, so that a later commit or revert does not change which machines are tolerated.
+Rule G3 tolerates this for a limited time, because the provider does not wait for the new machine to be Ready. It waits
+only for a Node and an etcd member. The run remembers both machines, so that a later commit or revert does not change
+which ones are tolerated.
 """
 
 from dataclasses import replace
@@ -16,11 +16,11 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Record in the run state when one control-plane machine is still starting while the next is already being deleted.
-    Return that state.
+    """Return the run state, updated to record a new control-plane machine that is still starting while the next old one
+    is being deleted.
 
-    The two machines stay recorded for as long as this overlap lasts, so that both may be down without violating the
-    budget (rule G3). Call this after `note_seen`.
+    While this overlap lasts, both machines may be down without violating the budget (rule G3). Call this after
+    `note_seen`.
     """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.memory
@@ -40,10 +40,10 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def _missed(poll: Poll) -> Handover | None:
-    """Return an overlap of a starting and a deleting control-plane machine that the run missed during an outage.
+    """Infer whether one control-plane machine was starting while another was deleted, unobserved during an outage.
 
-    Such an overlap is inferred if the new machine has a Node and the provider has already moved on to the next machine.
-    Return None if there was no overlap.
+    The evidence is that the new machine has a Node and the provider has already begun to replace another machine.
+    Return that overlap, or None.
     """
     machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
     deleting = [m for m in machines if m.deleting_since is not None]
@@ -65,9 +65,10 @@ def _without_what_is_over(poll: Poll) -> RunState:
 
 
 def handed_over(poll: Poll) -> Machine | None:
-    """Return the new control-plane machine that is allowed to be not Ready while the next machine is deleting, or None.
+    """Return the new control-plane machine that is still starting while the next old one is being deleted.
 
-    Budget rule G3 tolerates this overlap for a limited time.
+    The unavailability budget tolerates this for a limited time (rule G3). None if there is no such machine or that time
+    is over.
     """
     pair, known = _pair(poll), poll.memory.handover
     if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
@@ -77,16 +78,18 @@ def handed_over(poll: Poll) -> Machine | None:
 
 
 def ends_in(handover: Handover, poll: Poll) -> timedelta:
-    """Return how much longer a starting and a deleting control-plane machine may overlap. Zero or less if expired."""
+    """Return how much longer a new control-plane machine may keep starting while the next old one is being deleted.
+
+    Zero or less if the time is up.
+    """
     return poll.parameters.handover_grace - (poll.now - handover.since)
 
 
 def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
-    """Return two control-plane machines: the one that is being deleted, and another that is down, for example because
-    it is starting.
+    """Return the pair (deleting machine, down machine) if the control plane has exactly one of each, else None.
 
-    Return None unless there is exactly one of each. A machine does not count as down if it only appears so because the
-    workload cluster is unreachable (rule G4).
+    A machine that is still starting counts as down. One that only appears down during a workload API outage does not
+    (rule G4).
     """
     control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     deleting = [m for m in control_plane if m.deleting_since is not None]
@@ -97,11 +100,10 @@ def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
 def _may_begin(starting: Machine, poll: Poll) -> bool:
     """Return whether this not-Ready control-plane machine is new and still starting.
 
-    If so, rule G3 allows another machine to be deleted at the same time. New means created recently or during this run,
-    because an older machine may have been Ready and then failed.
+    If so, rule G3 allows another machine to be deleted at the same time. New means created recently or during this run;
+    an older machine may have been Ready and then failed.
 
-    An outdated machine qualifies only if it is the newest one, since a commit may have changed the spec after its
-    creation.
+    The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.
     """
     living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
@@ -124,9 +126,10 @@ def _is_starting(machine: Machine, memory: RunState) -> bool:
 
 
 def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether an overlap of a starting and a deleting control-plane machine may still be going on.
+    """Return whether the period in which one control-plane machine starts while another is deleted may still be going
+    on.
 
-    That is so while the deleting machine exists. It is also assumed during an outage of the workload cluster's API,
-    when the machines' state is unknown.
+    The period ends when the deleted machine is gone. It never ends during an outage of the workload cluster's API,
+    because the machines' state is then unknown.
     """
     return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

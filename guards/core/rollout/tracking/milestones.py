@@ -53,8 +53,8 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
 def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     """Return a function that tests whether an event, such as a machine getting its Node, counts as rollout progress.
 
-    Two cases do not count: the same replica is being replaced over and over, or the machine is being added to another
-    pool, such as by an autoscaler. If they counted, a stalled rollout would never time out.
+    Replacing the same replica over and over is not progress. Neither is adding a machine to another pool, as an
+    autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
     pools = poll.snapshot.pools_of(scope)
     losses = {pool.name: lost(poll, pool) for pool in pools}
@@ -64,12 +64,11 @@ def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
 
 
 def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
-    """Describe the lifecycle stages, such as Ready, that the control-plane or worker machines reached since the last
-    poll.
+    """Describe the lifecycle stages, such as Ready, that the machines of `scope` reached since the last poll. Empty if
+    there are none.
 
-    Empty if there are none. Each stage is reported once, even if the machine flaps. A restarted pod does not know which
-    machines were already Ready. So its first poll does not report a Ready machine unless an earlier stage was saved for
-    it.
+    Each stage is reported once, even if the machine flaps. The first poll after a pod restart skips Ready machines that
+    have no saved stage, because they may have been Ready all along.
     """
     before, resumed = poll.memory.milestones, poll.memory.looked_at is None
     if after == before:

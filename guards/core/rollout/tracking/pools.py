@@ -12,8 +12,7 @@ from guards.parameters import Scope
 def pin(pool: Pool) -> Pin:
     """Return a record of the pool's generation, replicas and strategy, which must not change during a run.
 
-    The record starts with the defaults for `idle` and `unfilled`: the pool is assumed to be rolling out, and not
-    scaling up.
+    A new record assumes that the pool is rolling out and is not scaling up.
     """
     return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
 
@@ -25,11 +24,10 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
 
 
 def is_bystander(poll: Poll, known: Pin) -> bool:
-    """Return whether the pool takes no part in the rollout. Such a pool may change its replicas or strategy during the
-    run.
+    """Return whether the pool takes no part in the rollout, and so may change its replicas or strategy during the run.
 
-    A worker pool qualifies if it has had no machines to replace. The control plane qualifies if it has had none and a
-    worker pool has had some.
+    A pool takes no part if it has had no machines to replace. For the control plane, this holds only once a worker pool
+    has had machines to replace.
     """
     return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.memory.pinned.values()))
 
@@ -44,10 +42,10 @@ def filled(known: Pin) -> int:
 
 
 def note_pins(poll: Poll) -> RunState:
-    """Return the run state with each pool's generation, replicas and strategy recorded as they were when first seen.
+    """Record each newly seen pool's generation, replicas and strategy, and return the updated run state.
 
-    Later polls add details to a pool's entry, such as how many of its replicas have had a Ready machine. Call this
-    after `note_milestones`, which records whether each machine has been Ready.
+    For a pool that is already recorded, update details such as how many of its replicas have had a Ready machine. Call
+    `note_milestones` first, because it records which machines have been Ready.
     """
     known = poll.memory.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
@@ -64,8 +62,8 @@ def note_pins(poll: Poll) -> RunState:
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
     """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
-    Missing machines can mean either a scale-up or a replacement in progress, and the two look the same at first. If the
-    run was started to roll out this pool, it assumes a replacement.
+    If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
+    was started to roll out this pool.
     """
     first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")

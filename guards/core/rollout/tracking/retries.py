@@ -32,10 +32,11 @@ def lost(poll: Poll, pool: Pool) -> int:
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether so many new machines have failed in a row that the next one's startup does not count as progress.
+    """Return whether the pool is in a replacement loop, so that starting yet another machine does not count as
+    progress.
 
-    `milestone` is how far that machine has come, such as having a Node. The limit is RETRIES failed machines, or one
-    more if the machine has become Ready.
+    That is the case once more than RETRIES new machines in a row have failed. One more failure is allowed if
+    `milestone` shows that the latest machine became Ready.
     """
     return lost_machines > RETRIES + (milestone.rank is Rank.READY)
 

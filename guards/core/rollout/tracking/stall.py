@@ -14,10 +14,10 @@ from guards.parameters import SCOPES, BudgetScope, Scope
 
 
 def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
-    """If the rollout has stalled, return the last progress that it made. Otherwise return None.
+    """Return the rollout's last progress event if the rollout has stalled, or else None.
 
-    A rollout has stalled if it has made no progress for the configured time `stuckAfter`. It has not stalled while it
-    waits on purpose, or while a controller may still retry a removal after its back-off.
+    Stalled means no progress for as long as the parameter `stuckAfter` specifies. An intentional wait is not a stall.
+    Neither is a controller's back-off before it retries a removal.
     """
     limit, last = poll.parameters.stuck_after, poll.memory.progress[scope]
     if poll.now - last.at < limit or may_still_retry(poll) or poll.memory.waiting_since:
@@ -32,8 +32,8 @@ def stalled_since(poll: Poll, scope: Scope) -> Progress | None:
 def timeout(poll: Poll, scope: Scope) -> tuple[Progress, timedelta]:
     """Return the rollout's most recent progress, and how long the step may go without further progress.
 
-    `scope` is the control plane or the workers. Progress in the other one counts too if `scope` has to wait for it. For
-    example, the workers wait for the control plane.
+    `scope` is the control plane or the workers. Progress in whatever `scope` waits for also counts: for example,
+    control-plane progress keeps the workers step from timing out.
     """
     pools = (pool for each in awaited(poll, scope) for pool in poll.snapshot.pools_of(each))
     settles = max((_settle_time(poll, pool) for pool in pools), default=timedelta(0))
@@ -60,11 +60,11 @@ def _last_progress(poll: Poll, scope: Scope) -> Progress:
 
 
 def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
-    """Return the parts of the cluster (control plane, workers) that the rollout of `scope` may have to wait for.
+    """Return the scopes (control plane, workers) that the rollout of `scope` may have to wait for, including itself.
 
-    The result always includes `scope` itself, and may include a part that this run does not roll out. Workers always
-    wait for the control plane. In enforce mode, the control plane also waits for the workers if the two share an
-    unavailability budget, or if a worker is still being replaced.
+    Workers always wait for the control plane. In enforce mode, the control plane waits for the workers if they share an
+    unavailability budget, or if a worker is still being replaced. The result may include a scope that this run does not
+    roll out.
     """
     shared = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
     replacing = any(each.scope is Scope.WORKERS and each.departed_at for each in open_replacements(poll))
@@ -72,10 +72,10 @@ def awaited(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
 
 
 def _settling(poll: Poll, scopes: tuple[Scope, ...]) -> Iterator[timedelta]:
-    """Yield each pool's delay between a machine being Ready and counting as available, such as `minReadySeconds`.
+    """Yield the extra time that each pool gets before its rollout is reported as stalled.
 
-    The caller waits that much longer before it reports the rollout as stalled. A pool is included only if the delay is
-    still running for one of its machines, or ended recently (within the `stuckAfter` duration).
+    It is the pool's delay between Ready and available, such as `minReadySeconds`. A pool gets it only if one of its
+    machines is still in that delay, or left it less than `stuckAfter` ago.
     """
     for pool in (pool for scope in scopes for pool in poll.snapshot.pools_of(scope)):
         wait = _settle_time(poll, pool)

@@ -18,9 +18,10 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
 TRANSITIONS = 4
-"""The maximum number of times that the start or end of an in-place update restarts the progress timeout.
+"""How many starts and ends of in-place updates may restart the progress timeout while a pool gets no closer to
+completion.
 
-The limit applies while a pool gets no closer to completion. Four starts and ends make two full updates.
+Each update has one start and one end, so this allows two updates.
 """
 
 

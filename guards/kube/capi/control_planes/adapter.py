@@ -34,11 +34,10 @@ class AnnotationGate:
 
 @dataclass(frozen=True, slots=True)
 class DeleteGate:
-    """Describes how to gate a control-plane provider that deletes the Machine as the first step of removing it.
+    """The settings for gating a control-plane provider by rejecting its Machine DELETE until there is a permit.
 
-    The admission policy rejects that DELETE until there is a permit. Such a provider removes the etcd member
-    afterwards, in a pre-terminate hook. Never use this class for a provider that removes the etcd member first: a
-    rejected DELETE would leave the machine outside etcd.
+    The provider must delete the Machine first and remove the etcd member afterwards, in a pre-terminate hook. Never use
+    this class for a provider that works in the opposite order: a rejected DELETE would leave the machine outside etcd.
     """
 
     hook: str
@@ -184,11 +183,10 @@ class Adapter(ABC):
     image: str
     """The name of the provider's controller image, without registry, path and tag."""
     gate: AnnotationGate | DeleteGate | None
-    """The kind of API request with which this provider starts to remove a Machine, and which the admission policy
-    blocks.
+    """The API request that the admission policy blocks to stop this provider from removing a Machine.
 
-    The request either sets the etcd-leaving annotation or deletes the Machine. None if the policy cannot stop this
-    provider's removals.
+    It is either setting the etcd-leaving annotation or deleting the Machine. None if the policy cannot stop this
+    provider.
     """
     remediable: bool
     """Whether a run may remediate this provider's stuck machines, by rebooting or deleting them.

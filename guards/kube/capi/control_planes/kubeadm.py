@@ -128,12 +128,10 @@ def _eligible(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) ->
 
 
 def _in_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
-    """Return the oldest eligible machine in the failure domain from which KubeadmControlPlane (KCP) removes a machine
-    next.
+    """Return the oldest eligible machine in the failure domain that KubeadmControlPlane (KCP) shrinks next.
 
-    If several domains tie, choose the one listed last. KCP breaks a tie at random (by Go's map order), but picks the
-    last domain most often. It picks again at each reconcile, so it reaches the machine that has the permit after a few
-    attempts.
+    If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map
+    order) at each reconcile, so its choice matches this one after a few attempts.
     """
     if outside := [each for each in eligible if each.failure_domain not in domains]:
         return outside[0]

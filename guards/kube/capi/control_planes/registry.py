@@ -40,8 +40,8 @@ KINDS: dict[str, Kind] = {
 }
 """The supported control-plane kinds by name, each with all its supported API versions.
 
-For API requests, use an adapter's `kind` instead. Providers share one API group, so the group may serve a version in
-which this kind does not exist.
+Do not use these for API requests, because discovery could pick a version that only another provider in the same API
+group serves. Use an adapter's `kind`.
 """
 
 POOL_KINDS = KINDS | {MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT}

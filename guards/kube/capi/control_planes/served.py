@@ -10,11 +10,10 @@ T = TypeVar("T")
 
 
 def first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
-    """Call `request` for each API version of a control-plane kind in turn, and return the first result. Each adapter
-    represents one version.
+    """Call `request` with each adapter, one per API version, until the cluster serves that version. Return the result.
 
-    Versions that the cluster does not serve are skipped. Raises NotServed if it serves none. API discovery for the
-    group cannot answer this: providers share the group, so it may list a version in which this kind does not exist.
+    Raises NotServed if the cluster serves none. API discovery is not used to pick the version: several providers share
+    the API group, so the group may list a version in which this kind does not exist.
     """
     errors = []
     for adapter in adapters:

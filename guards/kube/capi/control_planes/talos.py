@@ -61,8 +61,8 @@ def _etcd_healthy(item: Object) -> bool:
 def _held_up(item: Object) -> Iterator[str]:
     """Yield a message if the control plane's EtcdClusterHealthy or ControlPlaneComponentsHealthy condition is False.
 
-    The rollout is not complete while either is False. The provider also stops while the etcd condition is False. Each
-    condition is also looked up with the suffix "Condition", as in EtcdClusterHealthyCondition.
+    Both must recover before the rollout is complete. Unhealthy etcd also makes the provider stop the rollout. The names
+    are also tried with the suffix "Condition".
     """
     for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (kind, f"{kind}Condition"):

@@ -23,7 +23,7 @@ _HOOK_STAGE, _DRAIN_STAGES = "WaitingForPreTerminateHook", ("DrainingNode", "Wai
 _SERVED_WITHIN = timedelta(minutes=3)
 """The time within which the provider should remove its etcd pre-terminate hook from a Machine.
 
-This allows for the 2 minutes that the provider needs, plus one retry. It takes longer if it is waiting to protect etcd
+This covers the 2 minutes that the provider needs, plus one retry. The provider takes longer if it waits to protect etcd
 quorum.
 """
 _DELETED_WITHIN = timedelta(minutes=15)
@@ -42,9 +42,9 @@ This must exceed 30 minutes, because a recurring Event is rewritten only that of
 class TalosCommunity(Talos):
     """The adapter for the community Talos control-plane provider.
 
-    It checks that each Machine has the provider's pre-terminate hook, which removes the etcd member. Provider versions
-    before v0.9 do not always set that hook. Without it, they remove the etcd member before they delete the Machine, so
-    the gate cannot block the removal.
+    It checks that each Machine has the provider's pre-terminate hook, which removes the etcd member. Before v0.9 the
+    hook can be missing. The provider then removes the etcd member before it deletes the Machine, and the gate cannot
+    block that.
     """
 
     @property
