@@ -69,7 +69,7 @@ def parse_window(text: str) -> Window:
 def _window(words: list[str]) -> Window:
     first = next((number for number, word in enumerate(words) if word[0].isdigit() and ":" in word), None)
     if first is None:
-        raise ValueError("it has no start time; write for example sat,sun 22:00 6h Europe/Berlin")
+        raise ValueError("it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin")
     days, rest = _days(",".join(words[:first])), words[first + 1 :]
     begin, dash, end = words[first].partition("-")
     start = _time_of_day(begin)
@@ -110,6 +110,8 @@ def _time_of_day(text: str) -> timedelta:
 
 
 def _duration(text: str) -> timedelta:
+    if text.isdecimal():
+        raise ValueError(f"its duration {text!r} has no unit; write {text}h or {text}m")
     lasts = parse_duration(text.lower())
     if not timedelta(0) < lasts <= LONGEST:
         raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")

@@ -77,6 +77,46 @@ def test_cel_expression_missing_the_object_prefix_fails_export_with_a_hint(field
     assert (result.exit_code, f"write object.{field}" in result.stderr) == (2, True)
 
 
+def configure_check(*lines: str) -> None:
+    assert cli(INIT).exit_code == 0
+    head = "checks:\n  - name: nodes\n    objects:\n      apiVersion: v1\n      kind: Node\n"
+    SITE.write_text(SITE.read_text(encoding="utf-8") + head + "".join(f"      {each}\n" for each in lines))
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["expression: ! (object.status.phase == 'Lost')"],
+        ["expression: !(object.status.phase == 'Lost')"],
+        ["expression: !has(object.spec.taints)"],
+        ["selector: ! canary", "expression: has(object.spec)"],
+        ["expression: has(object.spec.taints) ? false : true"],
+    ],
+)
+def test_export_asks_for_quotes_around_a_check_value_that_yaml_would_change(lines: list[str]) -> None:
+    configure_check(*lines)
+    result = cli("export")
+    assert (result.exit_code, "; quote " in result.stderr, Path("overlay").exists()) == (2, True, False)
+
+
+def test_quoted_negation_is_exported_with_its_exclamation_mark() -> None:
+    configure_check('expression: "! has(object.spec.taints)"')
+    assert cli("export").exit_code == 0
+    assert any("! has(object.spec.taints)" in each.read_text() for each in Path("overlay").rglob("*.yaml"))
+
+
+def test_config_file_with_an_unquoted_negation_still_loads_for_commands_other_than_export() -> None:
+    configure_check("expression: ! has(object.spec.taints)")
+    assert [each.name for each in load(SITE).checks] == ["nodes"]
+
+
+@pytest.mark.parametrize(("window", "hint"), [("Sat 22:00 6 hours", "write 6h"), ("Sat 10pm-4am", "HH:MM")])
+def test_window_written_in_words_fails_export_with_the_accepted_form(window: str, hint: str) -> None:
+    configure(windows=[window])
+    result = cli("export")
+    assert (result.exit_code, hint in result.stderr) == (2, True)
+
+
 def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(monkeypatch: pytest.MonkeyPatch) -> None:
     configure(checks=[check("object.status.phase == 'Running'")])
     with monkeypatch.context() as patched:

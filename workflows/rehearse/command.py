@@ -77,7 +77,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         str | None,
         typer.Argument(
             metavar="SCENARIO",
-            help="Scenario, fault or rule to simulate on the example cluster. Omit it to list them.",
+            help="What to simulate on the example cluster: a scenario, a fault or its rule. Omit it to list them.",
             autocompletion=_playable,
         ),
     ] = None,

@@ -1,6 +1,6 @@
-"""Offline detection of configuration mistakes that would keep a health check from ever passing.
+"""Offline detection of configuration mistakes that invert a health check, or keep it from ever passing.
 
-A run would wait forever for such a check. Only definite mistakes are reported: an unknown resource kind, for example,
+Only definite mistakes are reported: an unknown resource kind, for example,
 may be valid.
 """
 
@@ -11,6 +11,7 @@ from contextlib import suppress
 
 from guards.checks.expression import CelMissing, Expression
 from guards.shared.check_specs import ObjectCheck
+from workflows.yamls.located import Node
 
 _NAMESPACED = {
     "": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
@@ -71,6 +72,18 @@ _WEAKER_THAN_A_COMPARISON = re.compile(r"\b(and|or|unless|default|if|ifnot)\b|#"
 
 If it matches, a trailing comparison may not be the query's outermost operator.
 """
+
+
+def lost_negations(node: Node) -> Iterator[str]:
+    """Yield an error for each unquoted CEL expression or label selector that starts with `!`.
+
+    YAML reads the `!` as a tag and drops it, which can turn a check into its opposite.
+    """
+    for key, each in node.entries().items():
+        if each.tag and key in ("expression", "selector"):
+            yield f"{each.place.path}:{each.place.line}: {key}: YAML drops the leading {each.tag!r}; quote the {key}"
+    for each in (*node.entries().values(), *node.items()):
+        yield from lost_negations(each)
 
 
 def valid_selector(text: str) -> str:

@@ -23,6 +23,7 @@ from guards.shared.canary import parse_canary, pool_key
 from guards.shared.check_specs import encode
 from guards.shared.hooks import Phase
 from workflows.site.canary import Approval, Level, Soak, canary_parameter
+from workflows.site.check_mistakes import lost_negations
 from workflows.site.checks import FOR_EXPORT, Checks, checks_of, require_valid_checks
 from workflows.site.clusters import (
     OF_RUNS,
@@ -468,6 +469,8 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
         site = SiteFile.model_validate(root.plain(), context=FOR_EXPORT if for_export else None)
     except ValidationError as error:
         found += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
+    if found or for_export:
+        found = [*lost_negations(root), *found]
     if found:
         raise SiteError("\n  ".join([f"{path}: {len(found)} {'error' if len(found) == 1 else 'errors'}", *found]))
     site._patch_sources = sources

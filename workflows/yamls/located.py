@@ -24,6 +24,8 @@ class Node:
     """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
     typed: str = field(default="", compare=False)
     """The original text of an unquoted boolean or number, such as `off` or `1.10`. Empty for other values."""
+    tag: str = field(default="", compare=False)
+    """A scalar's local tag, such as `!` or `!secret`, which is not part of its value. Empty if there is none."""
 
     @property
     def block(self) -> bool:

@@ -118,7 +118,7 @@ class _Document:
         place = Place(self._path, self._before + line + 1)
         if isinstance(event, yaml.AliasEvent):
             node = self._alias(event)
-            return Node(node.value, place, node.style, node.typed)
+            return Node(node.value, place, node.style, node.typed, node.tag)
         if event.anchor:
             self._anchors[event.anchor] = None
         start = self.size
@@ -129,7 +129,8 @@ class _Document:
         if isinstance(event, yaml.ScalarEvent):
             value = _value(event)
             typed = event.value if event.tag is None and isinstance(value, int | float) else ""
-            node = Node(value, place, event.style or "", typed)
+            tag = event.tag if event.tag and event.tag.startswith("!") else ""
+            node = Node(value, place, event.style or "", typed, tag)
         elif isinstance(event, yaml.MappingStartEvent):
             node = Node(self._mapping(), place)
         else:
