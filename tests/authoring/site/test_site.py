@@ -112,7 +112,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "no bus": (lambda d: d.update(events={"eventBus": 3}), "events.eventBus: seen 3, expected "),
     "no window": (
         lambda d: d.update(windows=["saturday"]),
-        "windows[0]: 'saturday' is not a maintenance window: it has no start time; "
+        "windows[0]: 'saturday' is not a maintenance window: it has no start time as HH:MM; "
         "write for example sat,sun 22:00 6h Europe/Berlin",
     ),
     "a zone that is none": (
