@@ -89,7 +89,8 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     """Return the Argo template of the step that runs `python -m guards VERB`.
 
     With `acts`, the step gets the remediation ServiceAccount and credentials, if remediation is enabled. With `tells`,
-    it mounts any notification Secrets. With `evaluates`, it mounts the health checks' Secrets.
+    it mounts any notification Secrets. With `acts` or `evaluates`, and in preflight, it mounts the health checks'
+    Secrets.
     """
     remediates = acts and site.remediation.enabled
     return script(
