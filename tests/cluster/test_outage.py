@@ -20,8 +20,6 @@ class Outage:
 
     run: Run
     seen: Recording
-    unknown: int
-    """How many machines Cluster API called Unknown because of the connection, at the worst moment."""
     word: str
     """The log line in which the second pod reported the outage."""
 
@@ -32,7 +30,8 @@ def is_lost(machine: Object) -> bool:
 
 
 def api_lost(management: Management, lab: str) -> Outage:
-    """Block the workload API during a rollout until the machines are Unknown (five minutes), then kill the step.
+    """Block the workload API during a rollout until more machines are Unknown than the budget allows (five
+    minutes), then kill the step.
 
     The next attempt has only the state stored in the Lease.
     """
@@ -40,17 +39,16 @@ def api_lost(management: Management, lab: str) -> Outage:
         run = roll_and_submit(management, lab, "--scope", "workers", "--poll-interval", "10s", control_plane=False)
         wait_for_lab("a worker to be deleted", lambda: (1, 1) in seen.pairs["workers"])
         with out_of_sight(management, lab, ""):
-            lost = wait_for_lab("machines that are Unknown", lambda: sum(map(is_lost, seen.machines.values())), 480, 2)
+            wait_for_lab("two machines to be Unknown", lambda: sum(map(is_lost, seen.machines.values())) > 1, 480, 2)
             first = run.pod("workers")
             kill_step(management, first)
             wait_for("the next pod", lambda: (pod := run.pod("workers")) != first and pod, 120)
             word = wait_for_word(management, run, "workers", "the workload API is unreachable", "[G4]")
-        return Outage(run.ended(900), seen, lost, word)
+        return Outage(run.ended(900), seen, word)
 
 
 @pytest.mark.plays.with_args(api_lost)
 def test_rollout_completes_although_the_step_pod_was_killed_during_a_workload_api_outage(played: Outage) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
-    assert played.unknown > 1, "more than the budget allows were out of sight"
     assert len(played.seen.seen) == 6 + 3, "three workers were replaced"
     assert played.seen.pairs["workers"][-1] == (0, 0)

@@ -16,12 +16,16 @@ from tests.cluster.management import TALOS_LAB, Management, wait_for, wait_for_l
 from tests.cluster.trigger import bus
 
 
-@contextmanager
-def event_bus(management: Management, namespace: str, folder: Path) -> Iterator[None]:
-    """Connect the namespace's exported EventSource and Sensor to a new NATS server, which triggers a first run."""
+def start_argo_events(management: Management) -> None:
+    """Install the Argo Events CRDs and start its controller, unless they are there already."""
     if management.kubeconfig != KUBECONFIG:
         pytest.skip("needs the Argo Events controller that `scripts/cluster up events` starts")
     lifecycle.up("events", TALOS_LAB)
+
+
+@contextmanager
+def event_bus(management: Management, namespace: str, folder: Path) -> Iterator[None]:
+    """Connect the namespace's exported EventSource and Sensor to a new NATS server, which triggers a first run."""
     nats = Nats(namespace, *_free_ports())
     program = nats.program()
     # Not started as a process of the cluster: if a killed test left its record behind, `up` would recreate the cluster.

@@ -9,7 +9,7 @@ from threading import Event
 
 import yaml
 
-from tests.cluster.gate.event_bus import event_bus
+from tests.cluster.gate.event_bus import event_bus, start_argo_events
 from tests.cluster.gate.judge import KINDS, UNGATED, judging
 from tests.cluster.gate.lab import CLUSTER, CP, Lab
 from tests.cluster.gate.layout import TALOS, Layout
@@ -37,6 +37,8 @@ def provisioned(
     the exported EventSource and Sensor are running, and start a run for the new cluster. `settings` are added to the
     top level of the config file.
     """
+    if triggered:
+        start_argo_events(management)
     namespace = f"gate-{secrets.token_hex(3)}"
     _apply_namespace(management, namespace, {"capi-rollout/gate": "disabled"})
     try:
