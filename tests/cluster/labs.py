@@ -105,8 +105,9 @@ def without_surplus(management: Management, name: str, namespace: str, replicas:
 
 
 def newer(management: Management, name: str) -> str:
-    """Return the next Kubernetes patch version for a Talos test cluster."""
-    control_plane = management.get("taloscontrolplanes", f"{name}-cp")["spec"]["version"]
+    """Return the next Kubernetes patch version for a Talos or kubeadm test cluster."""
+    kind = management.get("clusters", name)["spec"]["controlPlaneRef"]["kind"]
+    control_plane = management.get(f"{kind.lower()}s", f"{name}-cp")["spec"]["version"]
     workers = management.get("machinedeployments", f"{name}-workers")["spec"]["template"]["spec"]["version"]
     major, minor, patch = max([int(part) for part in version[1:].split(".")] for version in (control_plane, workers))
     return f"v{major}.{minor}.{patch + 1}"
