@@ -14,6 +14,7 @@ PERIOD, OPEN = 360, 180
 
 Each window opens on a full minute, and the test's soak lasts until the window has closed.
 """
+SUSPENSION = "-waits-for-window"
 
 
 def windows() -> list[str]:
@@ -27,7 +28,8 @@ def test_rollout_stops_when_the_maintenance_window_closes_and_continues_in_the_n
     lab.commit(1, WEB)
     run = lab.submit("workers")
     lab.until(run, "the first replacement", lambda: lab.available(WEB, 1) == 1, 3 * PERIOD)
-    lab.until(run, "the suspension", lambda: "-waits-for-window" in lab.graph(run), PERIOD, 3)
+    earlier = lab.graph(run).count(SUSPENSION)  # a run that starts outside a window is suspended before it begins
+    lab.until(run, "the suspension", lambda: lab.graph(run).count(SUSPENSION) > earlier, PERIOD, 3)
     assert "[window]" in lab.seen.status["message"] + lab.cli("explain")
     assert (len(lab.seen.departures), lab.seen.outstanding) == (1, [])
 
