@@ -27,7 +27,7 @@ from workflows.manifests.scopes import AGAIN, DECISION
 from workflows.manifests.steps import EXPECTS_MORE, of_the_run, output, pod, step, stored_timeline, summary, timeline
 from workflows.manifests.talosctl import with_talosctl
 from workflows.site import Site
-from workflows.site.model import as_site
+from workflows.site.model import exportable
 
 LOCK_NAMESPACE = "capi-rollout"
 """The namespace in the key of the per-cluster Argo mutex.
@@ -77,7 +77,7 @@ def without(scope: Scope) -> str:
 @isolated
 def build(site: Site | str | os.PathLike[str]) -> Manifest:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new dict, with the content that `export` writes."""
-    site = as_site(site)
+    site = exportable(site)
     with _workflow_template(site) as template:
         preflight = _preflight(site)
         control_plane, workers = _scopes(site, preflight)

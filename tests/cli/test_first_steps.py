@@ -10,6 +10,7 @@ import pytest
 import yaml
 from typer.testing import CliRunner, Result
 
+import workflows
 from guards.checks.expression import why_invalid
 from workflows.cli import app
 from workflows.exporter.overlay import EARLIER_HEADER, HEADER
@@ -99,6 +100,20 @@ def test_export_asks_for_quotes_around_a_check_value_that_yaml_would_change(line
     assert (result.exit_code, "; quote " in result.stderr, Path("overlay").exists()) == (2, True, False)
 
 
+@pytest.mark.parametrize("given", [Path, load, lambda path: load(path).with_hooks()], ids=["path", "site", "copy"])
+@pytest.mark.parametrize(
+    "build",
+    [lambda site: workflows.export(site, "."), workflows.workflow_template, workflows.hera_workflow_template],
+    ids=["export", "dict", "hera"],
+)
+def test_python_api_builds_no_manifest_from_a_check_with_an_unquoted_negation(build, given) -> None:
+    configure_check("expression: ! has(object.spec.taints)")
+    site = given(SITE)
+    with pytest.raises(workflows.SiteError, match=r"rollout.yaml:\d+: expression: YAML drops the leading '!'"):
+        build(site)
+    assert not Path("overlay").exists()
+
+
 def test_quoted_negation_is_exported_with_its_exclamation_mark() -> None:
     configure_check('expression: "! has(object.spec.taints)"')
     assert cli("export").exit_code == 0
@@ -108,9 +123,10 @@ def test_quoted_negation_is_exported_with_its_exclamation_mark() -> None:
 def test_config_file_with_an_unquoted_negation_still_loads_for_commands_other_than_export() -> None:
     configure_check("expression: ! has(object.spec.taints)")
     assert [each.name for each in load(SITE).checks] == ["nodes"]
+    assert workflows.workflow_template(load(SITE).without_imports())["kind"] == "WorkflowTemplate"  # for `doctor`
 
 
-@pytest.mark.parametrize(("window", "hint"), [("Sat 22:00 6 hours", "write 6h"), ("Sat 10pm-4am", "HH:MM")])
+@pytest.mark.parametrize(("window", "hint"), [("Sat 22:00 6 hours", "or 6h"), ("Sat 10pm-4am", "HH:MM")])
 def test_window_written_in_words_fails_export_with_the_accepted_form(window: str, hint: str) -> None:
     configure(windows=[window])
     result = cli("export")

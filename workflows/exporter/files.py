@@ -146,7 +146,7 @@ def export(
         only: The name of one pool. Write only the changes to that pool.
 
     Raises:
-        SiteError: A patch or hook is invalid, an object is too large, or `only` names no pool. Nothing was written.
+        SiteError: A patch, check or hook is invalid, an object is too large, or `only` is no pool. Nothing was written.
         HandWritten: A file to write exists and was not generated. Nothing was written.
         Unreadable: An existing file cannot be read or parsed. Nothing was written.
         OtherImage: Your kustomization pins a different image, and `image` is false. Nothing was written.

@@ -1,7 +1,6 @@
 """Offline detection of configuration mistakes that invert a health check, or keep it from ever passing.
 
-Only definite mistakes are reported: an unknown resource kind, for example,
-may be valid.
+Only definite mistakes are reported: an unknown resource kind, for example, may be valid.
 """
 
 import operator

@@ -140,6 +140,7 @@ class Site(Part):
     """SOPS-encrypted files next to the WorkflowTemplate. ksops decrypts them when Argo CD builds the overlay."""
     _patch_sources: PatchSources = PrivateAttr(default_factory=PatchSources)
     _hook_files: HookFiles = PrivateAttr(default_factory=HookFiles)
+    _export_error: str = PrivateAttr(default="")
 
     @model_validator(mode="after")
     def _some_and_no_twins(self) -> "Site":
@@ -270,9 +271,11 @@ class Site(Part):
     def without_imports(self) -> "Site":
         """Return a copy of this config that does not import the code of `python` hooks.
 
-        A WorkflowTemplate built from the copy has placeholders for those hooks.
+        A WorkflowTemplate built from the copy has placeholders for those hooks. It is only for comparison, so it is
+        built even if the config file cannot be exported.
         """
         site = self.model_copy()
+        site._export_error = ""
         site._hook_files = replace(self._hook_files, importable=False)
         return site
 
@@ -469,10 +472,10 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
         site = SiteFile.model_validate(root.plain(), context=FOR_EXPORT if for_export else None)
     except ValidationError as error:
         found += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
-    if found or for_export:
-        found = [*lost_negations(root), *found]
+    negations = list(lost_negations(root))
     if found:
-        raise SiteError("\n  ".join([f"{path}: {len(found)} {'error' if len(found) == 1 else 'errors'}", *found]))
+        raise SiteError(_listed(path, negations + found))
+    site._export_error = _listed(path, negations) if negations else ""
     site._patch_sources = sources
     site._hook_files = HookFiles(path.absolute().parent)
     return site
@@ -483,6 +486,18 @@ def as_site(site: Site | str | os.PathLike[str]) -> Site:
     if not isinstance(site, Site | str | os.PathLike):
         raise SiteError(f"site is {site!r}, expected a Site or the path of a config file")
     return site if isinstance(site, Site) else load(site)
+
+
+def exportable(site: Site | str | os.PathLike[str]) -> Site:
+    """Return the Site like `as_site`. Also raises SiteError if its manifests would contain an inverted check."""
+    site = as_site(site)
+    if site._export_error:
+        raise SiteError(site._export_error)
+    return site
+
+
+def _listed(path: Path, errors: list[str]) -> str:
+    return "\n  ".join([f"{path}: {len(errors)} {'error' if len(errors) == 1 else 'errors'}", *errors])
 
 
 def _read(path: Path) -> Node:
