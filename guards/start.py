@@ -20,7 +20,7 @@ from guards.output.journal import Journal
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
 from guards.probes.context import Tools
 from guards.runner.notifier import Receiver
-from guards.runner.revocation import try_revoke
+from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.shared.check_specs import SECRETS_FOLDER, decode
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
@@ -55,9 +55,10 @@ def revoke_after_signal(argv: list[str]) -> None:
     """
     with suppress(BadInput):
         command = read_command(argv, os.environ)
-        if command.verb in SCOPES and isinstance(command.parameters, Parameters) and command.parameters.enforce:
+        parameters = command.parameters
+        if command.verb in SCOPES and isinstance(parameters, Parameters) and grants_permits(parameters):
             with closing(_client(command, threading.Event())) as client:  # the step's own client is stopped
-                try_revoke(client, client, command.parameters)
+                try_revoke(client, client, parameters)
 
 
 def _client(command: Command, stop: threading.Event) -> Client:

@@ -43,7 +43,7 @@ from guards.probes.prober import Prober
 from guards.runner.gatekeeper import why_not_live
 from guards.runner.loop import Poller, supervise
 from guards.runner.notifier import Notifier, Receiver, tell_end
-from guards.runner.revocation import revoke_all, try_revoke
+from guards.runner.revocation import grants_permits, revoke_all, try_revoke
 from guards.runner.session import LeaseSession, NoLease, release
 from guards.runner.standby import WaitSession, own_workflow, stand_by, waiting_scope
 from guards.shared.check_specs import Check
@@ -146,7 +146,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     This step grants no permits. When the rollout may continue, it outputs the value `roll`, which makes the Workflow
     restart the `control-plane` or `workers` step.
     """
-    if not (parameters.enforce and parameters.workflow_uid):
+    if not grants_permits(parameters):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
     _introduce(environment, parameters, "watches while the run waits, grants no permit")
     poller = _poller(environment, parameters)
@@ -251,7 +251,7 @@ def run_step(verb: str, environment: Environment, parameters: Parameters) -> Res
     try:
         result = STEPS[verb](environment, parameters)
     except (KubeError, Unreadable) as error:
-        if verb in SCOPES and parameters.enforce and parameters.workflow_uid:
+        if verb in SCOPES and grants_permits(parameters):
             try_revoke(environment.cluster, environment.clock, parameters)
         sentence = " ".join(filter(None, (_LEADS.get(error.exit), str(error))))
         result = Result(error.exit, sentence, Decision.REFUSED if verb == "preflight" else None)
@@ -270,7 +270,7 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
     probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
     prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
     poller = Poller(observer, environment.clock, environment.journal, prober)
-    if parameters.enforce and parameters.workflow_uid:
+    if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller
 
@@ -374,7 +374,7 @@ def _workflow_state(environment: Environment, parameters: Parameters, poller: Po
     An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
     pods have no permission to write that status.
     """
-    if not (parameters.enforce and parameters.workflow_uid):
+    if not grants_permits(parameters):
         return WorkflowState()
     namespace, name = parameters.workflow_namespace, parameters.workflow_name
     workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
@@ -415,7 +415,7 @@ def _remediator(environment: Environment, poller: Poller, session: LeaseSession)
 
 
 def _may_do(parameters: Parameters, only_watches: str | None) -> str:
-    grants = "grants permits" if parameters.enforce and parameters.workflow_uid else ""
+    grants = "grants permits" if grants_permits(parameters) else ""
     if grants and only_watches:
         return f"{grants}, no remediation ({only_watches})" if parameters.max_remediations else grants
     if not only_watches:

@@ -24,6 +24,11 @@ class Withheld(Exception):
     """Raised when a planned permit cannot be granted now. The message is the reason."""
 
 
+def grants_permits(parameters: Parameters) -> bool:
+    """Return whether the run can grant permits: it is in enforce mode and belongs to a Workflow."""
+    return parameters.enforce and bool(parameters.workflow_uid)
+
+
 def run_name(parameters: Parameters) -> str:
     """Return the run's `namespace/name`, as stored in the RolloutPermit's `status.run`."""
     return f"{parameters.workflow_namespace}/{parameters.workflow_name}"

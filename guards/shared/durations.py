@@ -15,7 +15,7 @@ def parse_duration(text: str) -> timedelta:
     If the text is invalid, raise a ValueError that shows the correct syntax.
     """
     if text.replace(".", "", 1).isdecimal():
-        raise ValueError(f"{text!r} is not a duration with a unit: write {text}s or {text}m")
+        raise ValueError(f"{text!r} is not a duration with a unit: write {text}s, {text}m or {text}h")
     if not text or not _PARAMETER.fullmatch(text):
         form = "h, m and s in this order, each with up to 6 digits"
         raise ValueError(f"{text!r} is not a duration in {form}: write for example 30s, 1.5h or 1h30m")

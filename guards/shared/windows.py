@@ -110,8 +110,6 @@ def _time_of_day(text: str) -> timedelta:
 
 
 def _duration(text: str) -> timedelta:
-    if text.isdecimal():
-        raise ValueError(f"its duration {text!r} has no unit; write {text}h or {text}m")
     lasts = parse_duration(text.lower())
     if not timedelta(0) < lasts <= LONGEST:
         raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")

@@ -159,7 +159,9 @@ def test_invalid_snapshot_errors_include_line_numbers(run: Run, folder: Path) ->
     result = run("rehearse", "--snapshot", "bad.yaml")
     assert result.exit_code == 2
     assert "bad.yaml:4: controlPlane.maxSurge: seen 'lots', expected a number" in result.stderr
-    assert "bad.yaml:5: controlPlane.starting: '12' is not a duration with a unit: write 12s or 12m" in result.stderr
+    assert (
+        "bad.yaml:5: controlPlane.starting: '12' is not a duration with a unit: write 12s, 12m or 12h" in result.stderr
+    )
 
 
 @pytest.mark.thorough

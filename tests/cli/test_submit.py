@@ -86,7 +86,7 @@ def test_generated_workflow_name_is_truncated_to_the_argo_limit(run: Run) -> Non
     ("argv", "message"),
     [
         (["--scope", "wokers"], r"scope (--scope): must be one of all, control-plane, workers, not 'wokers'"),
-        (["--poll-interval", "30"], "'30' is not a duration with a unit: write 30s or 30m"),
+        (["--poll-interval", "30"], "'30' is not a duration with a unit: write 30s, 30m or 30h"),
         (["--max-concurrent-unavailable", "0"], "maxConcurrentUnavailable"),
         (["--cluster", "Lab"], "'Lab' is not a Kubernetes name"),
         (["--cluster", "lab\n"], "is not a Kubernetes name"),

@@ -11,11 +11,11 @@ from itertools import pairwise
 import pytest
 import yaml
 
-from ci.cluster import lab, lifecycle
-from ci.cluster.settings import KUBECONFIG
+from ci.cluster import lab
 from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow
+from tests.cluster.gate.event_bus import start_argo_events
 from tests.cluster.labs import ready
-from tests.cluster.management import TALOS_LAB, Management, Object, Run, played_well, wait_for, wait_for_lab
+from tests.cluster.management import Management, Object, Run, played_well, wait_for, wait_for_lab
 from tests.cluster.recording import recording
 from tests.cluster.trigger import BACKSTOP, NAME, NAMESPACE, PLURAL, Trigger, alive, bus, strategy
 
@@ -41,9 +41,7 @@ HELD = "capi-rollout/test"
 
 @pytest.fixture(scope="module")
 def trigger(management: Management, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trigger]:
-    if management.kubeconfig != KUBECONFIG:
-        pytest.skip("needs the NATS server that `scripts/cluster up events` starts")
-    lifecycle.up("events", TALOS_LAB)
+    start_argo_events(management)
     with alive(management, tmp_path_factory.mktemp("trigger")) as found:
         yield found
 

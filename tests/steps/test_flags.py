@@ -167,7 +167,7 @@ def test_kubeconfig_and_context_flags_are_parsed_and_default_to_none() -> None:
         ({"clusterName": "x", "scope": "y"}, "scope (--scope): must be one of all, control-plane, workers, not 'y'"),
         (
             {"clusterName": "x", "pollInterval": "30"},
-            "pollInterval (--poll-interval): '30' is not a duration with a unit: write 30s or 30m",
+            "pollInterval (--poll-interval): '30' is not a duration with a unit: write 30s, 30m or 30h",
         ),
     ],
 )

@@ -34,8 +34,8 @@ def test_duration_text_such_as_1h2m3s_is_converted_to_the_right_number_of_second
 @pytest.mark.parametrize(
     ("text", "hint"),
     [
-        ("30", "write 30s or 30m"),
-        ("1.5", "write 1.5s or 1.5m"),
+        ("30", "write 30s, 30m or 30h"),
+        ("1.5", "write 1.5s, 1.5m or 1.5h"),
         ("1.5s", "write 2s"),
         ("1,5h", "write for example 30s"),
         ("", "write for example 30s"),

@@ -6,6 +6,7 @@ Rule violations use the same text as a run's log.
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 
+from guards.core.gate.commands import describe_machines
 from guards.core.gate.findings import findings
 from guards.core.lease_state import open_act
 from guards.core.model import Machine, Pool
@@ -66,8 +67,8 @@ def _violation(now: Situation) -> Iterator[Insight]:
 
 
 def _describe_unavailable(now: Situation) -> tuple[str, ...]:
-    down = " ".join(machine.name for machine in now.poll.snapshot.machines if not is_available(machine))
-    return (f"kubectl -n {now.poll.snapshot.cluster.namespace} describe machine {down}",) if down else ()
+    down = [machine for machine in now.poll.snapshot.machines if not is_available(machine)]
+    return (describe_machines(now.poll, *down),) if down else ()
 
 
 def _held_deletions(now: Situation) -> list[Finding]:
@@ -101,14 +102,13 @@ def _late(now: Situation, machine: Machine, late: Delay, usual: timedelta | None
     state = str(phase(machine)) if failed else f"{late} ({phase(machine)}{compared})"
     why = waits_for(machine)
     still = f"It has made no progress for {format_duration(now.poll.parameters.stuck_after)}. "
-    namespace = now.poll.snapshot.cluster.namespace
     return Insight(
         level=Level.WARNING,
         machine=machine.name,
         what=f"{machine.name} is {state}" + (f": {why}" if why else ""),
         since=since(machine),
         impact=f"{still if late is Delay.STALLED else ''}The remaining machines are waiting for it.",
-        commands=(f"kubectl -n {namespace} describe machine {machine.name}",),
+        commands=(describe_machines(now.poll, machine),),
     )
 
 

@@ -62,7 +62,7 @@ def _not_reserved(name: str) -> str:
 
 def _with_unit(given: Any) -> Any:
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(given)):
-        raise ValueError(f"{given} has no unit; write {given}s or {given}m")
+        raise ValueError(f"{given} has no unit; write {given}s, {given}m or {given}h")
     return given
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
+from guards.core.gate.commands import describe_machines
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
@@ -111,8 +112,7 @@ def _is_watched(now: Situation, scope: Scope) -> bool:
 
 def _to_look_at(poll: Poll) -> tuple[str, ...]:
     """Return the `kubectl describe` command for the first machine in transition, if any."""
-    command = f"kubectl -n {poll.snapshot.cluster.namespace} describe machine"
-    return tuple(f"{command} {machine.name}" for machine in poll.machines if phase(machine) not in AT_REST)[:1]
+    return tuple(describe_machines(poll, machine) for machine in poll.machines if phase(machine) not in AT_REST)[:1]
 
 
 def _deadline(now: Situation, scope: Scope, verdict: Verdict) -> Iterator[str]:

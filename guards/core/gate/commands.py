@@ -29,6 +29,11 @@ def kubectl(poll: Poll, arguments: str) -> str:
     return f"kubectl -n {poll.snapshot.cluster.namespace} {arguments}"
 
 
+def describe_machines(poll: Poll, *machines: Machine) -> str:
+    """Return the `kubectl describe` command for these Machines."""
+    return kubectl(poll, f"describe machine {' '.join(machine.name for machine in machines)}")
+
+
 def override(poll: Poll, machine: Machine) -> str:
     """Return the `gate open` command that allows one machine's removal, bypassing whatever blocks it."""
     return cli(poll, "gate open", f"--machine {machine.name} --reason REASON")

@@ -75,7 +75,7 @@ def update_findings(poll: Poll) -> Iterator[Finding]:
 def _failure(machine: Machine, poll: Poll) -> Finding:
     text = (
         f"{machine.updating}. Cluster API retries without limit and does not roll back; the extension's error is in "
-        f"the log of Cluster API's core controller; next: {commands.kubectl(poll, f'describe machine {machine.name}')}"
+        f"the log of Cluster API's core controller; next: {commands.describe_machines(poll, machine)}"
     )
     return Finding("update-failed", text, f"Machine {machine.name}")
 
