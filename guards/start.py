@@ -58,7 +58,7 @@ def revoke_after_signal(argv: list[str]) -> None:
         parameters = command.parameters
         if command.verb in SCOPES and isinstance(parameters, Parameters) and grants_permits(parameters):
             with closing(_client(command, threading.Event())) as client:  # the step's own client is stopped
-                try_revoke(client, client, parameters)
+                try_revoke(client, client, parameters, interrupted=True)
 
 
 def _client(command: Command, stop: threading.Event) -> Client:

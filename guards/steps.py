@@ -250,9 +250,11 @@ def run_step(verb: str, environment: Environment, parameters: Parameters) -> Res
     """
     try:
         result = STEPS[verb](environment, parameters)
-    except (KubeError, Unreadable) as error:
+    except Exception as error:
         if verb in SCOPES and grants_permits(parameters):
             try_revoke(environment.cluster, environment.clock, parameters)
+        if not isinstance(error, KubeError | Unreadable):
+            raise
         sentence = " ".join(filter(None, (_LEADS.get(error.exit), str(error))))
         result = Result(error.exit, sentence, Decision.REFUSED if verb == "preflight" else None)
     environment.journal.end(result.seen_at or environment.clock.now(), result)

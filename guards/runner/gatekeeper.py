@@ -5,7 +5,7 @@ active, and this run holds the Lease.
 """
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
@@ -57,6 +57,7 @@ class Gatekeeper:
     _retry_at: datetime | None = None
     _delay: timedelta = RETRY_FIRST
     _problem: str = ""
+    _workflow_unreadable: bool = False
     _attention: list[datetime | None] = field(default_factory=list)
     """The state of the CapiRolloutNeedsAttention alert, as this pod last wrote it to the alert's Lease.
 
@@ -69,15 +70,18 @@ class Gatekeeper:
         """Read the run's Workflow, and return the poll updated with whether the Workflow is suspended and which hooks
         have finished.
 
-        If the Workflow cannot be read, the last known state is kept.
+        If the Workflow cannot be read, the last known state is kept. `after_poll` then revokes the permits, because the
+        Workflow may have been suspended.
         """
         known, parameters = poll.memory.workflow, poll.parameters
         could_move = any(turn.allowed or turn.waits for turn in plan(poll)) and not self._problem
         if not (known.suspended or could_move or is_in_hooks(poll) or outstanding(poll.snapshot)):
             return poll
+        self._workflow_unreadable = True
         with suppress(KubeError):
             workflow = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
             now = replace(known, suspended=is_suspended(workflow), display=display_of(workflow, nodes_by_id(workflow)))
+            self._workflow_unreadable = False
             if now != known:
                 return replace(poll, memory=replace(poll.memory, workflow=now))
         return poll
@@ -118,7 +122,8 @@ class Gatekeeper:
         A permit is granted only on freshly listed objects. Return True if a grant is still pending and the caller must
         list all objects again first.
         """
-        permits, active = wanted(poll, self.session.step), set(outstanding(poll.snapshot))
+        active = set(outstanding(poll.snapshot))
+        permits = () if active and self._workflow_unreadable else wanted(poll, self.session.step)
         lacking, gate = not active.issuperset(permits), gate_of(poll.snapshot)
         sets = current_sets(poll, permits)
         due = self._retry_at is None or poll.now >= self._retry_at
@@ -173,9 +178,8 @@ class Gatekeeper:
             return
         # A Machine that was updated in place can get an equal permit again, so the time of the grant counts too.
         before, after = ({(p, p.granted_at) for p in each if p.revoked_at is None} for each in (gate.permits, permits))
-        # A revocation must not depend on whether the Lease can be read.
-        with suppress(KubeError) if after < before else nullcontext():
-            alone = self.session.fence.confirm()
+        # A run revokes its own permits without reading the Lease, which may be slow or fail.
+        alone = (after < before and gate.run == new.run) or self.session.fence.confirm()
         if after - before and not alone:
             raise Withheld("another process of this run has just written the Lease")
         if after - before and self.clock.now() - poll.now > FRESH:

@@ -81,16 +81,19 @@ def revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, mes
             return ""
 
 
-def try_revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> bool:
+def try_revoke(cluster: ManagementCluster, clock: Clock, parameters: Parameters, *, interrupted: bool = False) -> bool:
     """Revoke this run's permits because the step can no longer monitor the cluster. Return False if a request failed.
 
-    The run continues, and grants the permits again after a successful poll.
+    The run continues, and grants the permits again after a successful poll. An `interrupted` step may have a grant in
+    flight, so it writes even if it sees no permit: the grant then fails with a conflict.
     """
     for _ in range(CONFLICT_TRIES):
         try:
             gate = read_gate(cluster, parameters.cluster_namespace, parameters.cluster_name)
             if _granted_by(gate, parameters):
                 write_gate(cluster, _closed(gate, clock))
+            elif interrupted and not gate.missing and LeaseLock(cluster, clock, parameters).is_ours():
+                write_gate(cluster, replace(gate, message=f"the step was interrupted at {clock.now():%H:%M:%S} UTC"))
         except Conflict:
             continue
         except KubeError:

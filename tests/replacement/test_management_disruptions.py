@@ -9,15 +9,15 @@ import pytest
 from guards import __main__ as entry
 from guards import start
 from guards.flags import Command
-from guards.kube.errors import Forbidden, Unreachable
+from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.simulator import faults, lags, permits
-from tests.gate.harness import LEASE
+from tests.gate.harness import LEASE, Abandoned
 from tests.hooks.argo import AFTER, Hooked
 from tests.replacement.lab import PATIENT, SOAK, SOAKING, Lab
 
 
 class Disrupted(Lab):
-    stopped_until, failing_kind, lease_is_down = -1, "", False
+    stopped_until, failing_kind, unreadable_kind, read_timeout = -1, "", "", 0
     failure = Unreachable("HTTP 500: conversion webhook failed: connection refused")
 
     def stop_controllers(self, seconds):
@@ -42,7 +42,8 @@ class Disrupted(Lab):
         return super().list(kind, *rest)
 
     def get(self, kind, *rest, **options):
-        if self.lease_is_down and kind.name == "Lease":
+        if kind.name == self.unreadable_kind:
+            self.advance(self.read_timeout)
             raise Unreachable("HTTP 429: too many requests")
         return super().get(kind, *rest, **options)
 
@@ -61,14 +62,49 @@ def test_unused_permit_is_revoked_while_machines_cannot_be_listed():
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-def test_failing_check_revokes_the_permit_even_if_the_lease_cannot_be_read():
+@pytest.mark.parametrize("read_timeout", [0, 30])
+def test_failing_check_revokes_the_permit_even_if_the_lease_cannot_be_read(read_timeout):
     lab = Disrupted("w")
+    lab.read_timeout = read_timeout
     lab.stall("w")
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 20)
-    lab.on_grant(setattr, lab, "lease_is_down", True, delay=10)
-    lab.on_grant(lab.nudge, "w", delay=100)
+    lab.on_grant(setattr, lab, "unreadable_kind", "Lease", delay=10)
+    lab.on_grant(lab.nudge, "w", delay=45)
     lab.run(240, pollInterval="5s")
     assert (len(lab.grants), lab.removed) == (1, [])
+
+
+def test_no_machine_is_removed_if_the_workflow_is_suspended_while_it_cannot_be_read():
+    lab = Disrupted("w")
+    lab.stall("w")
+    lab.on_grant(setattr, lab, "unreadable_kind", "Workflow", delay=10)
+    lab.on_grant(lab.set_suspend, True, delay=20)
+    lab.on_grant(lab.nudge, "w", delay=200)
+    lab.run(300, pollInterval="5s")
+    assert (len(lab.grants), lab.removed) == (1, [])
+
+
+@pytest.mark.parametrize("pool", ["w", "cp"])
+@pytest.mark.parametrize("delay", [0, 1, 10])
+def test_rollout_finishes_even_if_the_workflow_is_briefly_unreadable_after_a_permit_is_granted(pool, delay):
+    lab = Disrupted(pool)
+    lab.on_grant(setattr, lab, "unreadable_kind", "Workflow", delay=delay)
+    lab.on_grant(setattr, lab, "unreadable_kind", "", delay=delay + 30)
+    run = lab.run(pollInterval="5s")
+    run.succeeded()
+    assert not run.logged("unpermitted")
+
+
+def test_step_that_ends_with_an_internal_error_revokes_its_permit():
+    lab = Disrupted("w")
+    lab.failure = RuntimeError("a bug")
+    lab.stall("w")
+    lab.on_grant(lab.fail_lists, "Machine", 120, delay=10)
+    run = lab.start(pollInterval="5s")
+    assert [run.step(step).exit for step in ("preflight", "control-plane")] == [0, 0]
+    with pytest.raises(RuntimeError):
+        run.step("workers")
+    assert (len(lab.grants), lab.unrevoked) == (1, [])
 
 
 def test_step_that_fails_with_http_403_revokes_its_permit_before_the_exit_handler_runs():
@@ -117,6 +153,27 @@ def test_sigterm_revokes_the_permit_even_if_the_first_write_conflicts(monkeypatc
     lab.around_write = write_first
     send_sigterm(lab, "workers", run.parameters, monkeypatch)
     assert lab.unrevoked == []
+
+
+@pytest.mark.parametrize(("pool", "step"), [("cp", "control-plane"), ("w", "workers")])
+def test_grant_that_is_in_flight_at_sigterm_fails_with_a_conflict(pool, step, monkeypatch):
+    lab, in_flight = Disrupted(pool), []
+
+    def delay_the_grant(body, send):
+        if all("revokedAt" in each for each in body.get("status", {}).get("permits") or []):
+            return send()
+        lab.around_write = lambda _body, send: send()
+        in_flight.append(send)
+        raise Abandoned
+
+    lab.around_write = delay_the_grant
+    run = lab.run(600)
+    send_sigterm(lab, step, run.parameters, monkeypatch)
+    lab.caller = run.parameters
+    with pytest.raises(Conflict):
+        in_flight[0]()
+    lab.advance(60)
+    assert (lab.unrevoked, lab.removed) == ([], [])
 
 
 def send_sigterm(lab, step, parameters, monkeypatch):

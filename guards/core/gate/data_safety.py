@@ -124,7 +124,7 @@ def check_waits(poll: Poll, pool: Pool, machines: Collection[Machine], *, broken
 
 
 def _last_disturbance(poll: Poll, pool: Pool, started: list[Replacement]) -> datetime | None:
-    """Return the last time that a machine was removed, joined, failed or recovered.
+    """Return the last time that a machine joined, failed or recovered, or that an open replacement advanced.
 
     Health checks must pass for `stableFor` after that time, because they may be slow to notice the change.
     """
