@@ -11,7 +11,7 @@ from guards.shared.text import printable
 
 _FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
 _STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")
-_BARE_FIELD = re.compile(r"undeclared reference to '((?:status|spec|metadata)\b[\w.]*)'")
+_BARE_FIELD = re.compile(r"undeclared reference to '\.?((?:status|spec|metadata)\b[\w.]*)'")
 
 
 class CelMissing(Exception):

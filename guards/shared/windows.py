@@ -69,7 +69,8 @@ def parse_window(text: str) -> Window:
 def _window(words: list[str]) -> Window:
     first = next((number for number, word in enumerate(words) if word[0].isdigit() and ":" in word), None)
     if first is None:
-        raise ValueError("it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin")
+        split = "; in a [list], quote a window that contains a comma" if " ".join(words).lower() in _NUMBERS else ""
+        raise ValueError(f"it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin{split}")
     days, rest = _days(",".join(words[:first])), words[first + 1 :]
     begin, dash, end = words[first].partition("-")
     start = _time_of_day(begin)

@@ -78,6 +78,11 @@ def test_cel_expression_missing_the_object_prefix_fails_export_with_a_hint(field
     assert (result.exit_code, f"write object.{field}" in result.stderr) == (2, True)
 
 
+def test_cel_expression_that_starts_with_a_dot_fails_export_with_a_hint() -> None:
+    configure(checks=[check(".status.phase == 'Running'")])
+    assert "write object.status" in cli("export").stderr
+
+
 def configure_check(*lines: str) -> None:
     assert cli(INIT).exit_code == 0
     head = "checks:\n  - name: nodes\n    objects:\n      apiVersion: v1\n      kind: Node\n"
@@ -90,6 +95,8 @@ def configure_check(*lines: str) -> None:
         ["expression: ! (object.status.phase == 'Lost')"],
         ["expression: !(object.status.phase == 'Lost')"],
         ["expression: !has(object.spec.taints)"],
+        ["expression: !!! has(object.spec.taints)"],
+        ["expression: !object.spec.a && object.spec.b"],
         ["selector: ! canary", "expression: has(object.spec)"],
         ["expression: has(object.spec.taints) ? false : true"],
     ],
@@ -126,7 +133,16 @@ def test_config_file_with_an_unquoted_negation_still_loads_for_commands_other_th
     assert workflows.workflow_template(load(SITE).without_imports())["kind"] == "WorkflowTemplate"  # for `doctor`
 
 
-@pytest.mark.parametrize(("window", "hint"), [("Sat 22:00 6 hours", "or 6h"), ("Sat 10pm-4am", "HH:MM")])
+@pytest.mark.parametrize("settings", [{"soak": 10}, {"checks": [check("has(object.spec)") | {"stableFor": 10}]}])
+def test_duration_given_as_a_number_fails_export_with_the_units_to_choose_from(settings: dict[str, object]) -> None:
+    configure(**settings)
+    result = cli("export")
+    assert (result.exit_code, "write 10s, 10m or 10h" in result.stderr) == (2, True)
+
+
+@pytest.mark.parametrize(
+    ("window", "hint"), [("Sat 22:00 6 hours", "or 6h"), ("Sat 10pm-4am", "HH:MM"), ("sat", "contains a comma")]
+)
 def test_window_written_in_words_fails_export_with_the_accepted_form(window: str, hint: str) -> None:
     configure(windows=[window])
     result = cli("export")

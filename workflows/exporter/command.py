@@ -27,7 +27,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     only: Annotated[
         str | None, typer.Option(metavar="POOL", help="Update only this control plane or MachineDeployment.")
     ] = None,
-    image: Annotated[bool, typer.Option("--image", help="Also update the image in your kustomization.")] = False,
+    image: Annotated[bool, typer.Option("--image", help="Also update the image tag in your kustomization.")] = False,
     output: OutputOption = Output.TABLE,
 ) -> None:
     """Generate the kustomize overlay (WorkflowTemplate, trigger, RBAC, pools) from the config file.

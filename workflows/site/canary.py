@@ -7,7 +7,7 @@ from typing import Annotated, Protocol
 from pydantic import AfterValidator
 
 from guards.shared.durations import parse_duration
-from workflows.site.forms import Part
+from workflows.site.forms import Duration, Part
 
 
 def _usable_soak(text: str) -> str:
@@ -16,7 +16,7 @@ def _usable_soak(text: str) -> str:
     return text
 
 
-Soak = Annotated[str, AfterValidator(_usable_soak)]
+Soak = Annotated[Duration, AfterValidator(_usable_soak)]
 
 
 class PoolApproval(Part):

@@ -16,7 +16,7 @@ from guards.shared.canary import pool_key
 from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
 from guards.shared.durations import parse_duration
 from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
-from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, KindName, Name, Part
+from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, Duration, KindName, Name, Part
 
 KUBECONFIGS = "capi-rollout-kubeconfigs"
 FOR_EXPORT = {"export": True}
@@ -168,7 +168,7 @@ class HealthCheck(Part):
 
     name: Name
     """Name of the check in status messages."""
-    stable_for: Annotated[str, AfterValidator(_at_most_a_day)] = "1m"
+    stable_for: Annotated[Duration, AfterValidator(_at_most_a_day)] = "1m"
     """How long the check must pass without interruption, counted from when the most recent new machine became
     available.
     """

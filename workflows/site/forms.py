@@ -1,9 +1,10 @@
 """Value patterns for the config file, their descriptions for error messages, and the base class of its sections."""
 
+import re
 from collections.abc import Sequence
 from typing import Annotated, Any
 
-from pydantic import BaseModel, ConfigDict, Field, GetJsonSchemaHandler, model_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, GetJsonSchemaHandler, model_validator
 from pydantic.alias_generators import to_camel
 
 from guards.kube.capi.control_planes.registry import PROVIDERS
@@ -111,3 +112,12 @@ def require_unique(what: str, names: Sequence[str]) -> None:
     twins = sorted({name for name in names if list(names).count(name) > 1})
     if twins:
         raise ValueError(f"{what}: {', '.join(twins)} listed more than once")
+
+
+def _with_unit(given: Any) -> Any:
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(given)):
+        raise ValueError(f"{given} has no unit; write {given}s, {given}m or {given}h")
+    return given
+
+
+Duration = Annotated[str, BeforeValidator(_with_unit)]

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema, model_validator
+from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
 
 from guards.shared.durations import parse_duration
 from guards.shared.hooks import VALUES, Phase
-from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Name, Part
+from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Duration, Name, Part
 from workflows.site.pods import ObjectName
 from workflows.yamls.hints import did_you_mean
 
@@ -58,12 +58,6 @@ def _not_reserved(name: str) -> str:
     if name in RESERVED_ACCOUNTS:
         raise ValueError(f"{name} belongs to the orchestrator; create a ServiceAccount for the hook, or remove the key")
     return name
-
-
-def _with_unit(given: Any) -> Any:
-    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(given)):
-        raise ValueError(f"{given} has no unit; write {given}s, {given}m or {given}h")
-    return given
 
 
 def _usable_timeout(text: str) -> str:
@@ -150,7 +144,7 @@ class Hook(Part):
 
     The default, `capi-rollout-hook`, may only report results to Argo.
     """
-    timeout: Annotated[str, BeforeValidator(_with_unit), AfterValidator(_usable_timeout)] = "10m"
+    timeout: Annotated[Duration, AfterValidator(_usable_timeout)] = "10m"
     """Time limit for each attempt of the hook.
 
     All `templateRef` hooks share one limit, the longest that any of them sets.

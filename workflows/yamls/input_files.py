@@ -51,6 +51,8 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
             raise NotYaml(error.place, "the line is indented with a tab; use spaces") from error
         if "mapping values are not allowed" in str(error) and line.count(": ") > 1:
             raise NotYaml(error.place, f"{error}; quote a value that contains ': '") from error
+        if re.search(r": +!", line):
+            raise NotYaml(error.place, f"{error}; quote a value that starts with '!'") from error
         raise
     except TooMany as error:
         raise OverLimit(start, f"too large: the limit is {MAX_VALUES:,} values") from error

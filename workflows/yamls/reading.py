@@ -129,7 +129,8 @@ class _Document:
         if isinstance(event, yaml.ScalarEvent):
             value = _value(event)
             typed = event.value if event.tag is None and isinstance(value, int | float) else ""
-            tag = event.tag if event.tag and event.tag.startswith("!") else ""
+            tag = (event.tag or "").replace(_CORE, "!!")
+            tag = tag if tag.startswith("!") and tag.removeprefix("!!") not in (*_TYPES, "str") else ""
             node = Node(value, place, event.style or "", typed, tag)
         elif isinstance(event, yaml.MappingStartEvent):
             node = Node(self._mapping(), place)
