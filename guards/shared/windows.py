@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, tzinfo
+from itertools import takewhile
 from zoneinfo import ZoneInfo
 
 from guards.shared.durations import parse_duration
@@ -79,7 +80,8 @@ def _window(words: list[str]) -> Window:
         if not lasts:
             raise ValueError(f"it starts and ends at {begin}; for a whole day write {begin} 24h")
     elif rest:
-        lasts = _duration(rest.pop(0))
+        parts = [rest[0], *takewhile(lambda word: word[0].isdigit(), rest[1:])]
+        lasts, rest = _duration(parts), rest[len(parts) :]
     else:
         raise ValueError(f"it has no duration or end; write for example {begin} 6h or 22:00-04:00")
     zone = " ".join(rest) or "UTC"
@@ -110,7 +112,10 @@ def _time_of_day(text: str) -> timedelta:
     return timedelta(hours=int(found[1]), minutes=int(found[2]))
 
 
-def _duration(text: str) -> timedelta:
+def _duration(parts: list[str]) -> timedelta:
+    text = "".join(parts)
+    for part in parts:  # each needs a unit, or `1 30m` would be read as 130 minutes
+        parse_duration(part.lower())
     lasts = parse_duration(text.lower())
     if not timedelta(0) < lasts <= LONGEST:
         raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")

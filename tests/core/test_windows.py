@@ -38,6 +38,7 @@ def test_parsing_a_malformed_maintenance_window_raises_value_error(text: str) ->
         ("wed, fri - mon 02:00 3h Etc/GMT-1", "wed,fri,sat,sun,mon 02:00 3h Etc/GMT-1"),
         ("sat 22:00 - 4:00 Europe/Berlin", "sat 22:00 6h Europe/Berlin"),
         ("0:00-24:00", "00:00 24h"),
+        ("sat 22:00 1h 30m Europe/Berlin", "sat 22:00 90m Europe/Berlin"),
     ],
 )
 def test_alternative_notations_of_a_window_give_the_same_opening_times(text: str, same: str) -> None:
@@ -52,6 +53,9 @@ def test_alternative_notations_of_a_window_give_the_same_opening_times(text: str
         ("sat 25:00 6h", "'25:00' is not a time"),
         ("sat 22:00-4", "'4' is not a time"),
         ("sat 22:00 6x", "'6x' is not a duration"),
+        ("sat 22:00 1h 30", "'30' is not a duration"),
+        ("sat 22:00 1 30m", "'1' is not a duration"),
+        ("sat 22:00 6h 6h", "'6h6h' is not a duration"),
         ("sat 22:00", "no duration or end"),
         ("sat 6h", "no start time"),
         ("22:00-22:00", "write 22:00 24h"),
