@@ -118,9 +118,8 @@ class Attempts:
     Remaining work is the number of outdated machines, plus the number of replicas without a Ready, up-to-date machine.
     """
     created: int = 0
-    """The number of machines that the pool has created since its rollout last made progress.
-
-    The count starts at the number of machines that were still starting when that progress was made.
+    """The number of machines that the pool has created since its rollout last made progress, plus those that were still
+    starting at that time.
     """
     updates: int = 0
     """How often an in-place update has started or ended since the pool's rollout last made progress.

@@ -245,7 +245,7 @@ def live(files: Files) -> Plan:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("replicas", "expected"), [(1, {"homelab-workers": 2}), (3, {})])
-def test_plan_counts_the_machines_that_a_commit_deletes_from_the_live_pool_size_not_the_size_in_git(
+def test_plan_uses_the_live_replica_count_to_report_how_many_machines_a_commit_deletes(
     replicas: int, expected: dict[str, int], tmp_path: Path
 ) -> None:
     assert deleted(live(commit(tmp_path, CLUSTER.replace("replicas: 4", f"replicas: {replicas}")))) == expected

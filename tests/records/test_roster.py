@@ -171,7 +171,7 @@ def test_unfinished_replacements_are_inferred_from_the_live_machines_if_no_run_s
 
 
 @pytest.mark.parametrize("pools", [(CP_POOL, WORKER_POOL), (WORKER_POOL,)], ids=["supported", "unsupported"])
-def test_recently_created_control_plane_machine_is_taken_as_a_replacement_if_workers_are_outdated(
+def test_new_control_plane_machine_gets_a_replacement_record_while_workers_still_need_upgrading(
     pools: Any,
 ) -> None:
     poll = make_poll(created("cp-1", 10), CP_2, CP_3, OLD_2, pools=pools)

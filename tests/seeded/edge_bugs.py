@@ -20,7 +20,7 @@ BUGS = (
     Bug("e-repeats-below", TRANSPORT, '"retries": False', '"retries": 3',
         EDGE + "writes.py::test_a_write_with_unknown_outcome_is_sent_once"),
     Bug("e-proxy", POOLS, "made = PoolManager(", 'made = ProxyManager(__import__("os").environ["HTTP_PROXY"], ',
-        EDGE + "client.py::test_client_takes_no_proxy_directly_from_the_environment_variables"),
+        EDGE + "client.py::test_client_ignores_proxy_environment_variables_if_its_endpoint_has_no_proxy"),
     Bug("e-proxy-beside-a-kubeconfig", KUBECONFIG, "    fresh.proxy = None", "    pass",
         EDGE + "connect.py::test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults[None]"),
     Bug("e-authority-for-ever", POOLS, "self.ssl_context = _tls(endpoint, self.cert_reqs)",

@@ -155,7 +155,7 @@ def test_explain_omits_the_unhealthy_etcd_warning_while_a_control_plane_machine_
     assert "Its provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
 
 
-def test_queued_run_is_explained_even_if_cluster_is_converged() -> None:
+def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_to_date() -> None:
     second = run("Pending", message=LOCK)
     second["metadata"]["name"] = "second"
     simulation = with_run("converged", 0, second)

@@ -182,7 +182,7 @@ def target_of(
     parameters: Mapping[str, str | int | bool] | None,
     namespace: str | None,
 ) -> Target:
-    """Validate the arguments that select a run. Raises RunError."""
+    """Return the namespace and parameters of the run to submit. Raise RunError if an argument is invalid."""
     if not isinstance(parameters, Mapping | None):
         raise RunError(f"parameters is {parameters!r}, expected a mapping of names to values")
     known = [knob.name for knob in ASKED]

@@ -57,7 +57,10 @@ class _Address:
 
 
 class ArgoServer:
-    """A `Backend` that talks to Argo Server. If `owned` is true, `close` closes the service's session."""
+    """A `Backend` that calls Argo Server through Hera's `WorkflowsService`.
+
+    If `owned` is true, `close` also closes that client's HTTP session.
+    """
 
     def __init__(self, service: WorkflowsService, *, owned: bool) -> None:
         url = (service.host or "").rstrip("/")

@@ -76,8 +76,8 @@ def hooks_after(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to delay this machine's removal until the `afterMachine` hooks of earlier replacements have
     finished.
 
-    Two kinds of replacement count: those that use up the limit on concurrent replacements, and the one that created
-    this machine.
+    The removal waits for the replacement that created this machine, and for the unfinished ones that leave no room for
+    another under the limit on concurrent replacements.
     """
     going = {machine.name for machine in removal.machines}
     own = [each for each in open_replacements(poll) if each.successor in going and is_due(poll, each)]

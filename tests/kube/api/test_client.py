@@ -19,7 +19,7 @@ from tests.kube.api.faulty import Faulty, failure, reply
 from tests.kube.api.wire import names, page
 
 
-def test_client_takes_no_proxy_directly_from_the_environment_variables(
+def test_client_ignores_proxy_environment_variables_if_its_endpoint_has_no_proxy(
     server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ("HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"):
