@@ -7,9 +7,28 @@ approval: {afterFirstMachine: true, beforeWorkers: true}
 windows: ["sat,sun 22:00 6h Europe/Berlin"]
 maxConcurrentClusters: 2
 backstop: true
+protect: true
+syncPeriod: 1m
+preconditions:
+  references: true
+  hosts: true
+  images: true
+  talosctl: {tag: v1.13.9}
+  disruptionBudgets: {secret: capi-rollout-kubeconfigs}
+  waive: [host-power/server-3]
+hooks:
+  beforeRollout:
+    - {name: snapshot, container: {image: "registry.example.org/snapshot:1", command: [snapshot]}}
+  beforeMachine:
+    - {name: record, timeout: 5m, retries: 1, templateRef: {name: storage, template: record}, inputs: [machine, node]}
+  afterMachine:
+    - {name: purge, with: {grace: 5m}, container: {image: "registry.example.org/purge:1", command: [purge]}}
+  afterRollout:
+    - {name: tidy, container: {image: "registry.example.org/tidy:1", command: [tidy]}}
 checks:
   - name: ceph
     stableFor: 3m
+    skipForRepair: true
     objects:
       apiVersion: ceph.rook.io/v1
       kind: CephCluster
@@ -44,6 +63,7 @@ clusters:
               query: sum(ceph_pg_clean{pool=~"data$"}) == bool sum(ceph_pg_total{pool=~"data$"})
               secret: capi-rollout-prometheus
       - {name: homelab-workers, replicas: 4, machineTemplate: homelab-workers, approval: {afterFirstMachine: false}}
+    exempt: {machineDeployments: [homelab-burst]}
     workerOrder: [homelab-workers, homelab-storage]
     infrastructure: &sidero {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}
   - name: lab

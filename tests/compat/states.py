@@ -1,4 +1,4 @@
-"""Run the real steps against the simulator, and save the Lease and the RolloutPermit as they are stored."""
+"""Run the real steps against the simulator, and save the Lease, the RolloutPermit and the Workflow as stored."""
 
 import json
 from contextlib import redirect_stdout
@@ -8,12 +8,13 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from guards.core.permits import MACHINE_SET, Permit
-from guards.kube.access import LEASE, ROLLOUT_PERMIT
+from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.permits import read_gate
 from guards.shared.naming import lease_name, permit_name
 from guards.simulator import permits
 from tests.gate.harness import Cluster
 from tests.gate.test_checks import Checked
+from tests.hooks.argo import AFTER, BEFORE, Hooked
 from workflows.gate.record import Author, opened
 from workflows.site import Site
 
@@ -68,16 +69,40 @@ def suspended() -> Cluster:
     return cluster
 
 
+def permitted() -> Cluster:
+    """Simulate a run that is lost while a worker's permit is unused, after its `beforeMachine` hook."""
+    cluster = Hooked("w")
+    cluster.stall("w")
+    cluster.run(until=lambda: cluster.grants)
+    return cluster
+
+
+def hook_pending() -> Cluster:
+    """Simulate a run that is lost while the first worker's `afterMachine` hook runs."""
+    cluster = Hooked("w")
+    cluster.seconds_of[AFTER] = 60
+    cluster.run(until=lambda: cluster.called(AFTER))
+    return cluster
+
+
+def hook_failed() -> Cluster:
+    """Simulate a finished run whose second `afterMachine` hook failed."""
+    cluster = Hooked("w")
+    cluster.fail(AFTER, "w-2")
+    assert cluster.run().exit and cluster.called(BEFORE, "w-2")
+    return cluster
+
+
 def record(config: Path, folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     site = Site.load(config)
     documents = {"parameters": site.own_parameters(site.clusters[0])}
-    for scenario in (held, revoked, suspended):
+    for scenario in (held, revoked, suspended, permitted, hook_pending, hook_failed):
         with redirect_stdout(StringIO()):
             cluster = scenario()
         documents[scenario.__name__] = {
             kind.name: cluster.get(kind, "default", name("homelab"))
             for kind, name in ((LEASE, lease_name), (ROLLOUT_PERMIT, permit_name))
-        }
+        } | {WORKFLOW.name: cluster.get(WORKFLOW, "argo", cluster.runs[-1].name)}
     for name, document in documents.items():
         (folder / f"{name}.json").write_text(json.dumps(document, indent=2) + "\n")
