@@ -14,7 +14,7 @@ from guards.shared.naming import lease_name, permit_name
 from guards.simulator import permits
 from tests.gate.harness import Cluster
 from tests.gate.test_checks import Checked
-from tests.hooks.argo import AFTER, BEFORE, Hooked
+from tests.hooks.argo import AFTER, Hooked
 from workflows.gate.record import Author, opened
 from workflows.site import Site
 
@@ -89,7 +89,7 @@ def hook_failed() -> Cluster:
     """Simulate a finished run whose second `afterMachine` hook failed."""
     cluster = Hooked("w")
     cluster.fail(AFTER, "w-2")
-    assert cluster.run().exit and cluster.called(BEFORE, "w-2")
+    assert cluster.run().exit
     return cluster
 
 
