@@ -90,6 +90,17 @@ class Replacement:
     def scope(self) -> Role:
         return Scope.CONTROL_PLANE if self.pool == Scope.CONTROL_PLANE else Scope.WORKERS
 
+    @property
+    def closing_discards(self) -> str:
+        """What a person gives up by closing this record. Print it wherever `commands.close` is offered."""
+        machines = ", ".join(each.machine for each in self.pending)
+        hooks = f"the afterMachine hooks of {machines} and " if machines else ""
+        if self.scale_down:
+            return f"{hooks}any checks after {self}"
+        return (
+            f"{hooks}any soak time and checks of {self.successor or f'the successor of {self.departed or self.name}'}"
+        )
+
     def __str__(self) -> str:
         if self.in_place and self.name == self.successor:
             return f"the in-place update of {self.name}"

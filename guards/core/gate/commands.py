@@ -73,7 +73,7 @@ def resume(poll: Poll) -> str:
 
 
 def close(poll: Poll, replacement: str) -> str:
-    """Return the kubectl command that deletes the record of an unfinished machine replacement."""
+    """Return the kubectl command that deletes an open record. Print `Replacement.closing_discards` with it."""
     patch = json.dumps({"status": {"replacements": {replacement: None}}}, separators=(",", ":"))
     name = permit_name(poll.snapshot.cluster.name)
     return kubectl(poll, f"patch rolloutpermit {name} --subresource status --type merge -p {shlex.quote(patch)}")
