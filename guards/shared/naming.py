@@ -81,6 +81,8 @@ GATES_SPEC = " It ties each permit to a spec."
 The run sends a dry-run write, which an active policy always rejects. A policy that supports the field adds this text to
 its rejection message.
 """
+GATE_CLOCK = " Its clock reads "
+"""Text by which a run recognizes that permits can expire. The policy's reply to the dry run continues with the time."""
 GATES_DELETE = " It gates the DELETE of the control-plane provider."
 """The sentence by which the admission policy announces that it also blocks Machine deletions without a permit.
 

@@ -32,8 +32,10 @@ class Admission:
     Without a binding, every write is admitted.
     """
 
-    def __init__(self, seconds: Callable[[], float]) -> None:
-        self._seconds = seconds
+    def __init__(self, seconds: Callable[[], float], wall: Callable[[], datetime]) -> None:
+        self._seconds, self._wall = seconds, wall
+        self.has_clock = True
+        """False for the policy of an earlier release, which ignores every expiry."""
         self.bound = False
         self.gates_delete = False
         """Whether the simulated policy also gates Machine deletion, as it does for the community Talos provider."""
@@ -60,7 +62,7 @@ class Admission:
         arrived = (r for r in reversed(self.revisions) if r.seconds + self.lag <= self._seconds())
         return self.frozen or next(arrived, Revision(0, 0, None))
 
-    def admits_leaving(self, machine: MachineRecord) -> bool:
+    def admits_leaving(self, machine: MachineRecord, *, delete: bool = False) -> bool:
         """Return whether the admission policy lets the provider take this control-plane Machine out of service.
 
         The provider does that by setting the Machine's etcd-leaving or update-in-progress annotation.
@@ -71,11 +73,12 @@ class Admission:
             given = entry.get("grantedAt") or entry.get("at")
             return not (given and updating and updating.since >= datetime.fromisoformat(given))
 
-        return not self.bound or self._admits(machine, is_unspent)
+        return not self.bound or self._admits(machine, is_unspent, delete=delete)
 
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
-        return not (self.gates_delete and ETCD_HOOK in machine.annotations) or self.admits_leaving(machine)
+        gated = self.gates_delete and ETCD_HOOK in machine.annotations
+        return not gated or self.admits_leaving(machine, delete=True)
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
@@ -101,24 +104,41 @@ class Admission:
             return True
         status = self.cached.status
         current = (status or {}).get("currentSets", {}).get(pool.name, machine_set)
-        return status is not None and (current == machine_set or self._is_open(pool))
+        return status is not None and (current == machine_set or self._is_open(pool) or self._is_untied(status))
 
-    def _admits(self, record: Record, covers: Callable[[Object], bool]) -> bool:
-        status = self.cached.status or {}
-        entries = [permit for permit in status.get("permits") or [] if "revokedAt" not in permit]
-        if (own := (status.get("overrides") or {}).get(f"{record.kind}/{record.name}")) is not None:
+    def _is_untied(self, status: Object) -> bool:
+        permits = (each for each in _unrevoked(status) if each["kind"] == "MachineSet")
+        return all(map(self._has_passed, (status.get("currentSetsExpireAt"), *(p.get("expiresAt") for p in permits))))
+
+    def _has_passed(self, expiry: str | None) -> bool:
+        return self.has_clock and expiry is not None and self._wall() >= datetime.fromisoformat(expiry)
+
+    def _overrides(self, *, delete: bool) -> Object:
+        """Return the overrides in effect. A DELETE has no clock, so one with an expiry does not admit it."""
+        return {
+            target: entry
+            for target, entry in ((self.cached.status or {}).get("overrides") or {}).items()
+            if not (self._has_passed(entry.get("expiresAt")) or (delete and self.has_clock and "expiresAt" in entry))
+        }
+
+    def _admits(self, record: Record, covers: Callable[[Object], bool], *, delete: bool = False) -> bool:
+        entries = [
+            p for p in _unrevoked(self.cached.status or {}) if delete or not self._has_passed(p.get("expiresAt"))
+        ]
+        if (own := self._overrides(delete=delete).get(f"{record.kind}/{record.name}")) is not None:
             entries.append({"uid": record.uid} | own)
-        return self._is_open(record.owner) or any(entry["uid"] == record.uid and covers(entry) for entry in entries)
+        permitted = any(entry["uid"] == record.uid and covers(entry) for entry in entries)
+        return permitted or self._is_open(record.owner, delete=delete)
 
-    def _is_open(self, owner: Record | None) -> bool:
-        overrides = (self.cached.status or {}).get("overrides") or {}
+    def _is_open(self, owner: Record | None, *, delete: bool = False) -> bool:
+        overrides = self._overrides(delete=delete)
         while owner is not None:
             if f"{owner.kind}/{owner.name}" in overrides or (isinstance(owner, Pool) and owner.name in self.exempt):
                 return True
             owner = owner.owner
         return False
 
-    def check_status(self, status: Object) -> None:
+    def check_status(self, status: Object, old: Object) -> None:
         """Raise Invalid if the policy rejects this write to the RolloutPermit's status."""
         if not self.bound:
             return
@@ -128,4 +148,15 @@ class Admission:
         if "probe" in status:
             deletes = " It gates the DELETE of the control-plane provider." if self.gates_delete else ""
             live = f"capi-rollout gate is live at resourceVersion {self.cached.version}."
-            raise Invalid(f"{denied} {live} It ties each permit to a spec.{deletes}")
+            timed = self.has_clock and "currentSetsExpireAt" in status
+            clock = f" Its clock reads {self._wall():%Y-%m-%dT%H:%M:%SZ}." if timed else ""
+            raise Invalid(f"{denied} {live} It ties each permit to a spec.{clock}{deletes}")
+        expiries = {(p["uid"], p.get("grantedAt")): p.get("expiresAt") for p in old.get("permits") or []}
+        for permit in _unrevoked(status):
+            before = expiries.get((permit["uid"], permit.get("grantedAt")))
+            if self._has_passed(before) and permit.get("expiresAt") != before:
+                raise Invalid(f"{denied} an expired permit cannot be renewed")
+
+
+def _unrevoked(status: Object) -> list[Object]:
+    return [permit for permit in status.get("permits") or [] if "revokedAt" not in permit]

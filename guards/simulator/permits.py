@@ -13,7 +13,7 @@ from guards.simulator.stored import Stored
 
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
-    "clusterUID",
+    "clusterUID", "currentSetsExpireAt",
 }  # fmt: skip
 
 
@@ -56,7 +56,7 @@ def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) 
     stored.check_update(ROLLOUT_PERMIT, ROLLOUT_PERMIT.versions[0], record, body)
     new = body.get("status") or {}
     _validate(record, new)
-    world.admission.check_status(new)
+    world.admission.check_status(new, record.body.get("status") or {})
     if dry_run:
         return replace(record, body={"status": new})
     _write(world, record, new)

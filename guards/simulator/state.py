@@ -37,7 +37,7 @@ class State(ABC):
         self.changed: set[str] = set()
         """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
         self.etcd = Etcd(self.uid, self.now)
-        self.admission = Admission(lambda: self.engine.seconds)
+        self.admission = Admission(lambda: self.engine.seconds, self.wall)
         self.provider = SIDEROLABS
         self.provider_down = False
         """True while the simulated sidero-community control-plane provider is stopped and does not reconcile."""

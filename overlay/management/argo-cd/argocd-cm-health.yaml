@@ -94,7 +94,7 @@ data:
     end
     local open = {}
     for target, override in pairs(status.overrides or {}) do
-      table.insert(open, target .. " by " .. override.by)
+      table.insert(open, target .. " by " .. override.by .. (override.expiresAt and " until " .. override.expiresAt or ""))
     end
     if #open > 0 then
       table.sort(open)

@@ -96,13 +96,32 @@ spec:
     expression: |-
       // The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
       oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))
+  - name: stamps
+    expression: |-
+      // CEL has no clock, but before admission the API server stamps the managedFields entry of a write that sets a field.
+      request.operation == 'DELETE' ? []
+      : object.metadata.?managedFields.orValue([]).filter(f, has(f.time)).map(f, f.time)
+  - name: newStamps
+    expression: |-
+      // An older stamp can lie in the future, if a clock was set back. None is new if another write had the same second.
+      variables.stamps.filter(t, request.operation == 'CREATE'
+        || !oldObject.metadata.?managedFields.orValue([]).exists(f, has(f.time) && f.time == t))
+  - name: clock
+    expression: |-
+      // The time of this request, as a list that is empty if the time is unknown.
+      size(variables.stamps) == 0 ? []
+      : [(size(variables.newStamps) > 0 ? variables.newStamps : variables.stamps).map(t, timestamp(t)).max()]
   - name: overrides
     expression: "params.?status.?overrides.orValue({})"
+  - name: opened
+    expression: |-
+      // The targets of the overrides that are in effect.
+      variables.overrides.filter(key, !has(variables.overrides[key].expiresAt) || variables.clock.exists(now, now < timestamp(variables.overrides[key].expiresAt)))
   - name: open
     expression: |-
       // An operator has opened the gate for the whole cluster or for this pool.
-      ('Cluster/' + variables.cluster) in variables.overrides
-      || variables.pools.exists(pool, pool in variables.overrides)
+      ('Cluster/' + variables.cluster) in variables.opened
+      || variables.pools.exists(pool, pool in variables.opened)
   - name: target
     expression: "request.kind.kind + '/' + oldObject.metadata.name"
   - name: updates
@@ -112,12 +131,20 @@ spec:
   - name: permits
     expression: |-
       // Valid permits for this object, and its own override, which alone may lack a UID.
+      // A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
       // A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
-      (params.?status.?permits.orValue([])
-        + (variables.target in variables.overrides ? [variables.overrides[variables.target]] : []))
+      (params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || !has(p.expiresAt) || variables.clock.exists(now, now < timestamp(p.expiresAt)))
+        + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))
         .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
         .filter(p, !variables.updates.exists(t,
           (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))
+  - name: lapsed
+    expression: |-
+      // For the message of a rejection: why a permit for this object does not count.
+      !params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
+        && (!has(p.generation) || p.generation == oldObject.metadata.generation)
+        && request.operation != 'DELETE' && !(!has(p.expiresAt) || variables.clock.exists(now, now < timestamp(p.expiresAt)))) ? ''
+      : size(variables.clock) > 0 ? ' Its permit has expired.' : ' The object has no managedFields, so the expiry of its permit cannot be checked.'
   - name: startsUpdate
     expression: |-
       // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
@@ -129,7 +156,7 @@ spec:
       // A control-plane machine needs a permit to leave etcd or to start an in-place update.
       request.operation != 'UPDATE'
       || !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0
-    messageExpression: "'held by capi-rollout until a run permits removing or updating this control-plane machine. If no run is active: capi-rollout submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
+    messageExpression: "'held by capi-rollout until a run permits removing or updating this control-plane machine.' + variables.lapsed + ' If no run is active: capi-rollout submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
   - expression: |-
       // A worker permit allows one write: it names the MachineSet's generation and the lowest replica count.
@@ -137,20 +164,31 @@ spec:
       request.operation != 'UPDATE' || !variables.removesWorker || variables.open
       || variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
         && (!has(p.ready) || p.ready == variables.ready))
-    messageExpression: "'held by capi-rollout until a run permits removing or updating the next worker. If no run is active: capi-rollout submit --scope workers --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
+    messageExpression: "'held by capi-rollout until a run permits removing or updating the next worker.' + variables.lapsed + ' If no run is active: capi-rollout submit --scope workers --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
   - expression: |-
       // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
       request.operation != 'UPDATE' || !object.?status.?probe.hasValue()
-    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.'"
+    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.' + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0 ? ' Its clock reads ' + string(variables.clock[0]) + '.' : '')"
     reason: Invalid
   - expression: |-
       // A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
       !variables.becomesCurrent || variables.open
       || params.?status.?currentSets.orValue({}).all(name,
         !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)
+      // The tie ends once it has expired itself, and so has every permit.
+      || has(params.status.currentSetsExpireAt) && variables.clock.exists(now,
+        now >= timestamp(params.status.currentSetsExpireAt) && params.status.?permits.orValue([]).all(p,
+          p.kind != 'MachineSet' || has(p.revokedAt) || has(p.expiresAt) && now >= timestamp(p.expiresAt)))
     messageExpression: "'held by capi-rollout until a run permits the new spec: a permit for the previous one is still pending. If no run is active: capi-rollout submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
     reason: Forbidden
+  - expression: |-
+      // An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
+      request.kind.kind != 'RolloutPermit' || oldObject.?status.?permits.orValue([]).all(old, !has(old.expiresAt) || variables.clock.exists(now, now < timestamp(old.expiresAt))
+        || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
+          && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))
+    message: an expired permit cannot be renewed
+    reason: Invalid
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -13,6 +13,7 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import (
     CLUSTER_LABEL,
     ETCD_LEAVING,
+    GATE_CLOCK,
     GATE_DISABLED,
     GATE_LABEL,
     GATE_LIVE,
@@ -35,6 +36,15 @@ With more clusters, a condition that holds for most of them lists only the excep
 _DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 _REVISION = "machinedeployment.clusters.x-k8s.io/revision"
 _ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
+
+EXPIRED = "Its permit has expired."
+NO_CLOCK = "The object has no managedFields, so the expiry of its permit cannot be checked."
+
+
+def _in_time(entry: str) -> str:
+    """Return a CEL expression that is true if `entry` has no expiry, or if the request is known to precede it."""
+    return f"!has({entry}.expiresAt) || variables.clock.exists(now, now < timestamp({entry}.expiresAt))"
+
 
 _VARIABLES = {
     "cluster": f"params.metadata.name.substring({len(permit_name(''))})",
@@ -64,23 +74,45 @@ request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
     "ready": """\
 // The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
 oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
+    "stamps": """\
+// CEL has no clock, but before admission the API server stamps the managedFields entry of a write that sets a field.
+request.operation == 'DELETE' ? []
+: object.metadata.?managedFields.orValue([]).filter(f, has(f.time)).map(f, f.time)""",
+    "newStamps": """\
+// An older stamp can lie in the future, if a clock was set back. None is new if another write had the same second.
+variables.stamps.filter(t, request.operation == 'CREATE'
+  || !oldObject.metadata.?managedFields.orValue([]).exists(f, has(f.time) && f.time == t))""",
+    "clock": """\
+// The time of this request, as a list that is empty if the time is unknown.
+size(variables.stamps) == 0 ? []
+: [(size(variables.newStamps) > 0 ? variables.newStamps : variables.stamps).map(t, timestamp(t)).max()]""",
     "overrides": "params.?status.?overrides.orValue({})",
+    "opened": f"""\
+// The targets of the overrides that are in effect.
+variables.overrides.filter(key, {_in_time("variables.overrides[key]")})""",
     "open": """\
 // An operator has opened the gate for the whole cluster or for this pool.
-('Cluster/' + variables.cluster) in variables.overrides
-|| variables.pools.exists(pool, pool in variables.overrides)""",
+('Cluster/' + variables.cluster) in variables.opened
+|| variables.pools.exists(pool, pool in variables.opened)""",
     "target": "request.kind.kind + '/' + oldObject.metadata.name",
     "updates": """\
 // When the Machine last began or ended an in-place update.
 oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))""",
-    "permits": """\
+    "permits": f"""\
 // Valid permits for this object, and its own override, which alone may lack a UID.
+// A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
 // A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
-(params.?status.?permits.orValue([])
-  + (variables.target in variables.overrides ? [variables.overrides[variables.target]] : []))
+(params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || {_in_time("p")})
+  + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))
   .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
   .filter(p, !variables.updates.exists(t,
     (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))""",
+    "lapsed": f"""\
+// For the message of a rejection: why a permit for this object does not count.
+!params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
+  && (!has(p.generation) || p.generation == oldObject.metadata.generation)
+  && request.operation != 'DELETE' && !({_in_time("p")})) ? ''
+: size(variables.clock) > 0 ? ' {EXPIRED}' : ' {NO_CLOCK}'""",
 }
 """The policy's CEL variables by name, which the API server evaluates lazily."""
 
@@ -98,7 +130,20 @@ _SAME_SPEC = """\
 // A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
 !variables.becomesCurrent || variables.open
 || params.?status.?currentSets.orValue({}).all(name,
-  !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)"""
+  !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)
+// The tie ends once it has expired itself, and so has every permit.
+|| has(params.status.currentSetsExpireAt) && variables.clock.exists(now,
+  now >= timestamp(params.status.currentSetsExpireAt) && params.status.?permits.orValue([]).all(p,
+    p.kind != 'MachineSet' || has(p.revokedAt) || has(p.expiresAt) && now >= timestamp(p.expiresAt)))"""
+_NO_LATE_RENEWAL = {
+    "expression": f"""\
+// An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
+request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, {_in_time("old")}
+  || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
+    && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))""",
+    "message": "an expired permit cannot be renewed",
+    "reason": "Invalid",
+}
 _REMOVES_BY_DELETE = """\
 // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
 request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
@@ -106,7 +151,9 @@ _PROBE = {
     "expression": """\
 // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
 request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
-    "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.{GATES_SPEC}'",
+    "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.{GATES_SPEC}'"
+    " + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0"
+    f" ? '{GATE_CLOCK}' + string(variables.clock[0]) + '.' : '')",
     "reason": "Invalid",
 }
 
@@ -216,9 +263,9 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     if exempt:
         variables["open"] += f"\n{_or_exempt(exempt)}"
 
-    def held(expression: str, step: str, scope: Scope) -> Manifest:
+    def held(expression: str, step: str, scope: Scope, why: str = "' + variables.lapsed + '") -> Manifest:
         command = submit_command(run_namespace, namespace, "' + variables.cluster + '", scope)
-        message = f"'held by capi-rollout until a run permits {step}. If no run is active: {command}'"
+        message = f"'held by capi-rollout until a run permits {step}.{why} If no run is active: {command}'"
         return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
     rules = [
@@ -234,7 +281,8 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
         held(_CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
         held(_WORKERS, "removing or updating the next worker", Scope.WORKERS),
         probe,
-        held(_SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL),
+        held(_SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL, why=""),
+        dict(_NO_LATE_RENEWAL),
     ]
     if deletes:
         rules.append(rule("DELETE", CAPI, MACHINE.plural))
