@@ -27,9 +27,9 @@ PLANS = {
         BOTH | {"w": "old rebooting rebooting", "maxConcurrentUnavailable": 2},
         [("w", "", "budget"), ("x", "", "budget")],
     ),
-    "repair-first": (BOTH | {"x": DEGRADED}, [("w", "", "budget"), ("x", "x-1", None)]),
-    "one-repair-at-a-time": ({"w": BROKEN, "x": BROKEN}, [("w", "w-1", None), ("x", "", "replacement")]),
-    "one-repair-in-a-pool": ({"w": "old+broken broken new", "w_pool": TWO_OLD_SETS}, [("w", "w-1", "replacement")]),
+    "repair-first": (BOTH | {"x": DEGRADED}, [("w", "", "order"), ("x", "x-1", None)]),
+    "one-repair-at-a-time": ({"w": BROKEN, "x": BROKEN}, [("w", "w-1", None), ("x", "", "order")]),
+    "one-repair-in-a-pool": ({"w": "old+broken broken new", "w_pool": TWO_OLD_SETS}, [("w", "w-1", "order")]),
     "open-pool-uses-the-budget": (
         BOTH | {"overrides": [override("MachineDeployment", "x")]},
         [("w", "", "budget"), ("x", "", "override")],
@@ -118,7 +118,13 @@ DEAD_ENDS = {
     "blocked-replica": (UPGRADE | {"scope": "workers"}, WORKERS, ("new-run", "")),
     "blocked-replica-in-this-run": (UPGRADE | SUSPENDED, WORKERS, None),
     "successor-of-another-run": (REPLACED_AGAIN, CP, ("new-run", OF_W)),
-    "own-pool-first": (REPLACED_AGAIN | {"cp": OLD}, CP, None),
+    "own-pool-is-held-by-it": (REPLACED_AGAIN | {"cp": OLD}, CP, ("new-run", OF_W)),
+    "own-pool-first": (REPLACED_AGAIN | {"cp": OLD, "canary": ""}, CP, None),
+    "shared-budget": (
+        {"cp": OLD, "w": BROKEN, "scope": "control-plane", "budgetScope": "cluster"},
+        CP,
+        ("new-run", OF_W),
+    ),
     "successor-of-this-run": (REPLACED_AGAIN | {"scope": "all"} | SUSPENDED, CP, None),
     "no-successor": (REPLACED_AGAIN | {"records": []}, CP, None),
     "successor-is-rebooting": (REPLACED_AGAIN | {"w": "old+rebooting new new"}, CP, None),
@@ -133,7 +139,7 @@ def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_canno
 
 def test_control_plane_only_run_suggests_scope_all_if_a_new_worker_must_be_replaced_again():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
-    assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced again; next: {submit}"
+    assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced first; next: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])
