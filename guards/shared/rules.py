@@ -11,7 +11,7 @@ RuleId = Literal[
     "Q-others", "Q-silent", "Q-learner", "Q-member", "Q-leader", "Q-alarm", "Q-lists", "Q-unmatched", "Q-voters",
     "newest-spec", "window", "clock", "required-condition", "credential", "note", "act", "next", "permit", "order",
     "quorum", "budget", "unknown", "scope", "back-off", "delete-machine", "manual-delete", "override", "unpermitted",
-    "gate", "new-run", "version-skew", "cycle", "provider",
+    "gate", "new-run", "version-skew", "cycle", "deadlock", "provider",
     "unused-permit",
     "in-place", "update-failed", "R-hook", "drain", "etcd-hook",
     "quorum-hold", "unserved-hook",
@@ -201,8 +201,9 @@ GATE = {
     "no-window": "no maintenance window is long enough for one replacement; exits with code 3",
     "cycle": (
         "a missing worker and the control plane's upgrade wait for each other: through a failing check (pages at "
-        "once), or through a shared budget (exits with code 3)"
+        "once), or through a shared budget or an open replacement (exits with code 3)"
     ),
+    "deadlock": "nothing is in progress that could end a hold; pages within two minutes, and lists the remedies",
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
 """The descriptions of enforce mode's rules, by rule ID.

@@ -1,0 +1,116 @@
+"""Every hold has a way out: ordinary recoveries converge, and a hold that cannot end by itself says so."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.replacement.lab import Lab, canary
+
+pytestmark = pytest.mark.thorough
+
+SETTINGS = canary(soak="30s") | {"pollInterval": "2m"}
+
+
+def lose_host(lab, name):
+    lab.machine(name).server = ""
+
+
+@pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
+@pytest.mark.parametrize("guard", ["soak", "check"])
+def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_failed(guard, budget_scope):
+    lab = Lab("cp", "w", workers={"w": 2})
+    settings = {"pollInterval": "2m", "budgetScope": budget_scope} | (SETTINGS if guard == "soak" else {})
+    if guard == "check":
+        lab.check()
+    lab.on_ready("w-3", faults.pressure, lab, "w-3", delay=3)
+    failed = lab.run(**settings)
+    assert "revert or correct the last change to MachineDeployment w" in failed.sentence
+    lab.revert("cp")
+    lab.revert("w")
+    lab.advance(30)
+    lab.run(**settings).succeeded()
+    assert lab.removed[3:6] == ["w-1", "w-3", "cp-4"]
+
+
+def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budget_of_two():
+    lab, settings = Lab("w"), canary(soak="200s") | {"pollInterval": "2m", "maxConcurrentUnavailable": "2"}
+    for name in ("w-4", "w-5"):
+        lab.on_ready(name, faults.pressure, lab, name, delay=120)
+    assert lab.run(**settings).exit == 4
+    lab.revert("w")
+    lab.advance(30)
+    lab.run(**settings).succeeded()
+    assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
+
+
+@pytest.mark.parametrize("budget", ["2", "3"])
+def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_of_the_first(budget):
+    lab = Lab("cp")
+    for name in ("cp-4", "cp-5", "cp-6"):
+        lab.on_ready(name, faults.power_loss, lab, name, delay=600)
+    lab.run(1500, maxConcurrentUnavailable=budget, pollInterval="2m", **canary(soak="30m"))
+    assert (lab.removed, lab.etcd_quorum_lost) == (["cp-1"], False)
+
+
+@pytest.mark.parametrize("lost", ["w-1", "w-2", "w-3"])
+def test_scaling_a_pool_down_by_a_host_that_was_lost_in_the_rollout_converges(lost):
+    lab = Lab("w")
+    lose_host(lab, lost)
+    failed = lab.run(**SETTINGS)
+    assert "if its host is lost, set replicas of MachineDeployment w to 2" in failed.sentence
+    lab.change("w", replicas=2)
+    lab.advance(30)
+    lab.run(**SETTINGS).succeeded()
+
+
+def held_by_a_lost_worker():
+    lab = Lab("w", workers={"w": 2})
+    lab.run(**SETTINGS).succeeded()
+    lose_host(lab, "w-3")
+    faults.delete(lab, "w-3")
+    lab.advance(7200)
+    lab.commit("cp")
+    lab.advance(5)
+    return lab
+
+
+@pytest.mark.parametrize("poll_interval", ["30s", "10m"])
+def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destructive_remedy_first(poll_interval):
+    lab = held_by_a_lost_worker()
+    run = lab.run(120, scope="control-plane", **SETTINGS | {"pollInterval": poll_interval})
+    (page,) = (each.text for each in lab.urgent)
+    assert "cp-1 is held" in page
+    assert "the replacement of w-3 by w-5 waits for w-5" in page
+    assert page.index("set replicas of MachineDeployment w to 1") < page.index("patch rolloutpermit")
+    assert "gate open" not in page
+    assert run.logged("deadlock")
+
+
+@pytest.mark.parametrize("remedy", [lambda lab: lab.change("w", replicas=1), Lab.close_records], ids=["scale", "close"])
+def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
+    lab = held_by_a_lost_worker()
+    assert "patch rolloutpermit" in lab.run(scope="control-plane", **SETTINGS).sentence
+    remedy(lab)
+    lab.advance(30)
+    assert lab.rerun(scope="control-plane", **SETTINGS).exit == 0
+
+
+def test_slow_machines_back_off_and_soak_are_no_deadlock():
+    lab = Lab("cp", "w")
+    lab.plan("w-4", ready=250)
+    lab.stall("w")
+    run = lab.run(7200, **canary(soak="200s"))
+    run.succeeded()
+    assert not run.logged("deadlock")
+
+
+@pytest.mark.parametrize("scope", ["all", "workers"])
+def test_refusal_after_a_failed_run_prints_a_command_that_is_not_refused(scope):
+    lab = Lab("w")
+    lab.plan("w-4", ready=500)
+    assert lab.run(scope=scope).exit == 4
+    lab.advance(400)
+    refused = lab.run(scope=scope)
+    refused.refused("last-run")
+    flags = refused.sentence.rpartition("capi-rollout submit")[2].rstrip(".").split()
+    assert flags[4:] == [*(["--scope", scope] if scope != "all" else []), "--acknowledge"]
+    lab.run(scope=scope, acknowledge="true").succeeded()
