@@ -279,6 +279,8 @@ class Pool:
 
     Set only in enforce mode. The run treats these machines as up to date.
     """
+    changed_at: datetime | None = field(default=None, compare=False)
+    """The latest time at which the spec may have changed. None if unknown. For messages only."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"

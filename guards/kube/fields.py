@@ -137,6 +137,21 @@ def created(item: Object) -> datetime:
     return found
 
 
+def spec_changed_at(item: Object) -> datetime | None:
+    """Return the latest time at which the object's spec may have changed, according to its managedFields.
+
+    This is the newest timestamp of any field manager that owns spec fields. The spec may have changed earlier, because
+    the timestamp also moves when that manager changes a label. Status updates have separate entries and do not count.
+    """
+    managers = items(item, "metadata", "managedFields")
+    times = (instant(manager, "time") for manager in managers if _owns_spec(manager))
+    return max((time for time in times if time is not None), default=None)
+
+
+def _owns_spec(manager: Object) -> bool:
+    return not text(manager, "subresource") and "f:spec" in mapping(manager, "fieldsV1")
+
+
 def is_deleting(item: Object) -> bool:
     """Return whether the object has a deletionTimestamp."""
     return instant(item, "metadata", "deletionTimestamp") is not None

@@ -5,7 +5,6 @@ A failed read or create is logged and fails the step, but does not prevent other
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
 
 from guards.core.rollout.resync import ControlPlaneGeneration, Need, StartDecision, judge
 from guards.core.verdict import Result
@@ -15,7 +14,7 @@ from guards.kube.argo.triggered import triggered_run
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.served import first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
-from guards.kube.fields import instant, is_deleting, items, label, mapping, required, text, whole
+from guards.kube.fields import is_deleting, items, label, required, spec_changed_at, text, whole
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
@@ -144,7 +143,7 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
             generation=generation,
             cluster=(label(item, CLUSTER_LABEL) or "") if labelled else _owning_cluster(item),
             deleting=is_deleting(item),
-            changed_at=_changed_at(item),
+            changed_at=spec_changed_at(item),
             kind=kind,
             labelled=labelled,
         )
@@ -155,18 +154,3 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
 def _owning_cluster(item: Object) -> str:
     owners = items(item, "metadata", "ownerReferences")
     return next((text(each, "name") for each in owners if text(each, "kind") == CLUSTER.name), "")
-
-
-def _changed_at(item: Object) -> datetime | None:
-    """Return the latest time at which the object's spec may have changed, according to its managedFields.
-
-    This is the newest timestamp of any field manager that owns spec fields. The spec may have changed earlier, because
-    the timestamp also moves when that manager changes a label. Status updates have separate entries and do not count.
-    """
-    managers = items(item, "metadata", "managedFields")
-    times = (instant(manager, "time") for manager in managers if _owns_spec(manager))
-    return max((time for time in times if time is not None), default=None)
-
-
-def _owns_spec(manager: Object) -> bool:
-    return not text(manager, "subresource") and "f:spec" in mapping(manager, "fieldsV1")

@@ -86,6 +86,8 @@ class Pool(Record):
     """minReadySeconds; MachineDeployments only."""
     in_place: bool = False
     """True if a runtime extension applies every change in place, except a new infrastructure template."""
+    changed: datetime | None = None
+    """When a commit last changed the spec."""
     failures: int = 0
     """Number of consecutive reconciles of this pool whose requests the admission policy rejected."""
     retry_at: float = -math.inf

@@ -3,7 +3,7 @@
 from datetime import datetime
 from typing import Any
 
-from guards.simulator.records import Condition, Record
+from guards.simulator.records import Condition, Pool, Record
 
 Object = dict[str, Any]
 
@@ -57,6 +57,8 @@ def _metadata(record: Record, capi: str, namespace: str) -> Object:
         metadata["annotations"] = dict(record.annotations)
     if record.owner is not None:
         metadata["ownerReferences"] = [_owner(record.owner, capi)]
+    if isinstance(record, Pool) and record.changed:
+        metadata["managedFields"] = [{"manager": "git", "time": instant(record.changed), "fieldsV1": {"f:spec": {}}}]
     if record.kind in FINALIZERS:
         metadata["finalizers"] = [FINALIZERS[record.kind]]
     if record.deleted is not None:

@@ -129,6 +129,7 @@ class World(State):
             for machine_set in sets_of(self, pool):
                 self.touch(machine_set)
         pool.generation += 1
+        pool.changed = self.wall()
         self.touch(pool)
         self.poke(pool)
         self.engine.after(self.timings.notice[1], self.look_again)

@@ -184,6 +184,7 @@ def _pool(
         uid=row.uid,
         scope=scope,
         generation=row.generation,
+        changed_at=row.changed_at,
         replicas=row.replicas,
         strategy=row.strategy,
         paused=paused,

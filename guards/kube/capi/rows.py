@@ -34,6 +34,7 @@ from guards.kube.fields import (
     replicas,
     required,
     seconds,
+    spec_changed_at,
     string_map,
     text,
     whole,
@@ -60,6 +61,7 @@ class PoolRow:
     deleting: bool
     created_at: datetime
     status_replicas: int
+    changed_at: datetime | None = None
     template: Template = NO_TEMPLATE
     """The machine template. Set only for a MachineDeployment or a MachineSet."""
     move_sources: tuple[str, ...] = ()
@@ -198,6 +200,7 @@ def _pool_row(item: Object, strategy: Strategy) -> PoolRow:
         deleting=is_deleting(item),
         created_at=created(item),
         status_replicas=whole(item, "status", "replicas") or 0,
+        changed_at=spec_changed_at(item),
     )
 
 
