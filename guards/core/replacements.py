@@ -101,6 +101,22 @@ class Replacement:
             f"{hooks}any soak time and checks of {self.successor or f'the successor of {self.departed or self.name}'}"
         )
 
+    def patch_without(self, machine: str) -> list[dict[str, str | None]]:
+        """Return the JSON patch for the RolloutPermit that drops this machine's pending hooks, and no others.
+
+        Its tests fail once that entry has gone or moved, and for a later update of the same Machine. Clearing
+        `availableAt` makes the soak time and `stableFor` start afterwards, as they do after a hook.
+        """
+        path = f"/status/replacements/{self.name}"
+        entry = f"{path}/pending/{[each.machine for each in self.pending].index(machine)}"
+        key, time = ("departedAt", self.departed_at) if machine == self.successor else ("openedAt", self.opened_at)
+        return [
+            {"op": "test", "path": f"{path}/{key}", "value": f"{time:%Y-%m-%dT%H:%M:%SZ}"},
+            {"op": "test", "path": f"{entry}/machine", "value": machine},
+            {"op": "remove", "path": entry},
+            {"op": "add", "path": f"{path}/availableAt", "value": None},
+        ]
+
     def __str__(self) -> str:
         if self.in_place and self.name == self.successor:
             return f"the in-place update of {self.name}"

@@ -1,4 +1,4 @@
-"""Data types for rounds. A round is the Argo steps that run one machine's hooks and display its progress in the UI.
+"""Data types for rounds (see the glossary in docs/architecture.md).
 
 The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from the
 Workflow's status.
@@ -14,8 +14,7 @@ from guards.shared.stages import Stage
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The progress of one machine's replacement, which drives the Argo steps that run its hooks and display it in the
-    UI.
+    """The state of one round, as the supervising step announces it in the Lease.
 
     It begins when the machine is selected and ends when the replacement is complete. It passes through stages such as
     `prepare`, `replace` and `soak`, and never returns to an earlier one.
@@ -47,10 +46,7 @@ class Round:
     Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
     abandoned: str = ""
-    """The reason why the Argo UI stopped showing this machine's replacement before it was complete. Empty otherwise.
-
-    One such reason is that a different machine must now be replaced first.
-    """
+    """Why the round ended before its replacement was complete, such as that another machine goes first."""
 
     @property
     def finished(self) -> bool:
@@ -71,28 +67,16 @@ class HookRun:
 
 @dataclass(frozen=True, slots=True)
 class Display:
-    """The state of the per-machine Argo steps, as read from the run's Workflow.
-
-    These steps run each machine's hooks and display its progress in the Argo UI.
-    """
+    """The state of the rounds, as read from the run's Workflow."""
 
     active: bool = False
-    """Whether the Workflow is running the Argo steps that call each machine's hooks and display its progress in the UI.
-
-    They run in parallel with the `control-plane` or `workers` step. If this is False, no hook can run.
-    """
+    """Whether rounds are running beside the `control-plane` or `workers` step. If not, no hook can run."""
     shown: int = 0
-    """The number of the latest machine replacement that has its own steps in the Argo UI.
-
-    Replacements are numbered in order.
-    """
+    """The number of the latest round that Argo has started."""
     hooks: tuple[HookRun, ...] = ()
     failed: frozenset[int] = frozenset()
-    """The sequence numbers of the machine replacements whose Argo steps have failed.
-
-    No further hooks run for those machines.
-    """
+    """The numbers of the rounds that have failed. They run no further hooks."""
     templates: frozenset[str] = frozenset()
     """The names of the Argo templates that the running Workflow contains. Empty if they are unknown."""
     full: bool = False
-    """Whether the Workflow object has grown too large to show any more machine replacements as Argo steps."""
+    """Whether the Workflow object has grown too large for further rounds."""

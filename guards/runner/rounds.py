@@ -1,5 +1,4 @@
-"""The subcommand `round`, whose pod displays one stage of a machine's replacement, such as the soak time, in the Argo
-UI.
+"""The subcommand `round`, whose pod waits for the next round, or for the end of one of its stages.
 
 The pod learns how far the replacement has come by reading the Cluster's Lease. It never writes to the Lease.
 """
@@ -27,14 +26,14 @@ from guards.shared.naming import lease_name
 from guards.shared.stages import MACHINE, NUMBER, POOL, ROUND, STAGES, Stage, display_name
 
 SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
-"""The minimum and maximum interval at which a pod that shows a machine's progress in Argo polls the Lease.
+"""The minimum and maximum interval at which a round's pod polls the Lease.
 
 Within these limits, the interval is a tenth of the time that the pod has been waiting.
 """
 SILENCE = timedelta(seconds=45)
 """How long the Lease may go without renewal before the supervising step is suspected to have died.
 
-The pod that shows a machine's progress in the Argo UI then checks whether that step is still running.
+A round's pod then checks whether that step is still running.
 """
 
 
@@ -51,11 +50,7 @@ class Seen:
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Run the pod that shows one stage of a machine's replacement, such as the soak, in the Argo UI.
-
-    The pod waits until the stage in `parameters.stage` has ended. If no stage is given, it waits until the next
-    machine's replacement begins.
-    """
+    """Wait until the stage in `parameters.stage` has ended or, without one, until the next round begins."""
     try:
         follow = _stage if parameters.stage else _next
         result = follow(cluster, clock, journal, parameters)
@@ -65,10 +60,10 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the next machine's replacement begins, then write its details as Argo output parameters.
+    """Wait until the next round begins, then write its details as Argo output parameters.
 
     The details include the machine's name, its pool, and which optional steps (such as the soak) the Argo UI should
-    show for it. A replacement that was abandoned while it was still being prepared is skipped.
+    show for it. A round that was abandoned while it was still being prepared is skipped.
     """
     last = shown(_nodes(cluster, parameters))
     for seen in _polls(cluster, clock, journal, parameters):
@@ -110,7 +105,7 @@ def _calls(current: Round) -> dict[str, str]:
 
 
 def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Iterator[Seen]:
-    """Poll the Lease forever, and yield the progress of the machine replacements that it records.
+    """Poll the Lease forever, and yield the rounds that it records.
 
     The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended.
     """

@@ -5,7 +5,11 @@ from dataclasses import replace
 import pytest
 
 from guards.core.replacements import Cause, Departure, Replacement
+from guards.simulator import permits
+from tests.hooks.argo import AFTER, Hooked
+from tests.hooks.typed import type_patch
 from tests.records.builders import NOON, WORKERS_KEY
+from tests.replacement.lab import HOUR, IN_PLACE, SOAK, SOAKING
 
 RECORD = Replacement(name="w-1", pool=WORKERS_KEY, cause=Cause.PERMIT, opened_at=NOON, departed="w-1")
 TWO = (Departure("w-1"), Departure("w-3"))
@@ -25,3 +29,66 @@ TWO = (Departure("w-1"), Departure("w-3"))
 )
 def test_closing_a_record_names_each_machine_whose_hook_or_soak_it_discards(changes, text):
     assert replace(RECORD, **changes).closing_discards == text
+
+
+@pytest.mark.thorough
+def test_command_for_a_failed_hook_keeps_the_hook_of_another_machine_even_if_it_is_typed_twice():
+    lab = Hooked("w", workers={"w": 2})
+    lab.fail(AFTER, "w-1", times=9)
+    lab.excused.add("w-1")
+    lab.run()
+    lab.revert("w")
+    lab.break_node("w-3")
+    failed = lab.rerun()
+    assert [each["machine"] for each in permits.status(lab)["replacements"]["w-1"]["pending"]] == ["w-1", "w-3"]
+    assert [type_patch(lab, failed.sentence) for _ in range(2)] == [True, False]
+    lab.run().succeeded()
+    assert [(call.ok, call.values["prepared"]) for call in lab.called(AFTER, "w-3")] == [(True, "disk of w-3")]
+
+
+@pytest.mark.thorough
+def test_whole_soak_time_follows_the_command_for_a_failed_hook():
+    lab = Hooked("w", workers={"w": 2})
+    lab.seconds_of[AFTER] = 30
+    lab.fail(AFTER, "w-1")
+    lab.excused.add("w-1")
+    failed = lab.run(**SOAKING)
+    lab.advance(HOUR)
+    assert type_patch(lab, failed.sentence)
+    typed = lab.seconds
+    lab.run(**SOAKING).succeeded()
+    assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2"]
+    assert lab.grants[1].at >= typed + SOAK - 1
+
+
+@pytest.mark.thorough
+def test_command_for_a_failed_hook_does_not_drop_the_hook_of_a_later_update_of_that_machine():
+    lab, sentences = Hooked(provider="talos-community"), []
+    lab.control_plane.in_place = True
+    for config in ("2", "3"):
+        lab.run(**IN_PLACE).succeeded()
+        lab.change("cp", config=config)
+        lab.advance(3)
+        lab.fail(AFTER, "cp-1")
+        sentences.append(lab.run(**IN_PLACE).sentence)
+    assert [type_patch(lab, each) for each in sentences] == [False, True]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("workers", [1, 2], ids=["last machine", "holds the next"])
+def test_notification_about_a_hanging_hook_offers_to_drop_only_that_hook(workers):
+    lab = Hooked("w", workers={"w": workers})
+    lab.seconds_of[AFTER] = 3 * HOUR
+    lab.run(2 * HOUR, until=lambda: lab.urgent, pollInterval="5m")
+    assert "discards the afterMachine hooks of w-1:" in lab.urgent[0].text
+    assert type_patch(lab, lab.urgent[0].text)
+    assert not permits.status(lab)["replacements"]["w-1"]["pending"]
+
+
+@pytest.mark.thorough
+def test_notification_that_offers_to_close_a_record_names_the_machine_whose_checks_it_discards():
+    lab = Hooked("w", workers={"w": 1})
+    lab.check_fails_after_a_removal()
+    lab.check_interval = 20
+    lab.run(2 * HOUR, until=lambda: lab.urgent, pollInterval="5m")
+    assert "This discards any soak time and checks of w-2: kubectl" in lab.urgent[0].text

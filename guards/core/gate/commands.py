@@ -5,6 +5,7 @@ import shlex
 
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
+from guards.core.replacements import Replacement
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
 
@@ -40,9 +41,7 @@ def override(poll: Poll, machine: Machine) -> str:
 
 
 def nudge(poll: Poll, pool: Pool) -> str:
-    """Return a kubectl command that annotates the pool, so that its controller reconciles it now instead of after its
-    back-off.
-    """
+    """Return a kubectl command that annotates the pool, which ends its controller's back-off."""
     return kubectl(poll, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
@@ -74,6 +73,14 @@ def resume(poll: Poll) -> str:
 
 def close(poll: Poll, replacement: str) -> str:
     """Return the kubectl command that deletes an open record. Print `Replacement.closing_discards` with it."""
-    patch = json.dumps({"status": {"replacements": {replacement: None}}}, separators=(",", ":"))
-    name = permit_name(poll.snapshot.cluster.name)
-    return kubectl(poll, f"patch rolloutpermit {name} --subresource status --type merge -p {shlex.quote(patch)}")
+    return _patch(poll, "merge", {"status": {"replacements": {replacement: None}}})
+
+
+def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
+    """Return the kubectl command that drops one machine's pending hooks. Typed late or twice, it changes nothing."""
+    return _patch(poll, "json", record.patch_without(machine))
+
+
+def _patch(poll: Poll, kind: str, patch: object) -> str:
+    name, text = permit_name(poll.snapshot.cluster.name), shlex.quote(json.dumps(patch, separators=(",", ":")))
+    return kubectl(poll, f"patch rolloutpermit {name} --subresource status --type {kind} -p {text}")

@@ -1,8 +1,4 @@
-"""Read from a Workflow's status the state of the Argo steps that run each machine's hooks and display its progress in
-the UI.
-
-The code calls one machine's group of steps a round.
-"""
+"""Read the state of the rounds, and the results of their hooks, from a Workflow's status."""
 
 import json
 import re
@@ -17,8 +13,7 @@ from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_
 from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
-"""The size in bytes of a Workflow's `status.compressedNodes` at which no more Argo steps are added for further
-machines.
+"""The size in bytes of a Workflow's `status.compressedNodes` at which no further round starts.
 
 Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
 """
@@ -41,7 +36,7 @@ def template_of(node: Object) -> str:
 
 
 def display_of(workflow: Object, nodes: Object) -> Display:
-    """Return the status of the Argo steps that run each machine's hooks and display its progress in the UI.
+    """Return the state of the Workflow's rounds.
 
     `nodes` are the Workflow's Argo nodes by ID. Raises Malformed.
     """
@@ -60,13 +55,13 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 
 def shown(nodes: Object) -> int:
-    """Return the number of the latest machine replacement that the Argo UI displays, or 0 if it displays none."""
+    """Return the number of the latest round that Argo has started, or 0."""
     chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
     return max((_number(output(node, NUMBER)) for node in chosen), default=0)
 
 
 def pools_shown(nodes: Object) -> list[str]:
-    """Return the pools that have at least one machine replacement among the Workflow's Argo nodes.
+    """Return the pools that have at least one round among the Workflow's Argo nodes.
 
     Each pool is given as `control-plane` or `workers/NAME`.
     """
@@ -76,7 +71,7 @@ def pools_shown(nodes: Object) -> list[str]:
 def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
     """Return the Argo node of `step` (`control-plane` or `workers`). Empty until Argo has stored it.
 
-    A Workflow can run this step several times, each time beside its own loop of per-machine steps. `sequence` is the
+    A Workflow can run this step several times, each time beside its own loop of rounds. `sequence` is the
     `id` input of the loop beside the wanted step.
     """
     groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
