@@ -31,14 +31,16 @@ def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_
     assert lab.removed[3:6] == ["w-1", "w-3", "cp-4"]
 
 
-def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budget_of_two():
+@pytest.mark.parametrize("approval", [False, True])
+def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budget_of_two(approval):
     lab, settings = Lab("w"), canary(soak="200s") | {"pollInterval": "2m", "maxConcurrentUnavailable": "2"}
     for name in ("w-4", "w-5"):
         lab.on_ready(name, faults.pressure, lab, name, delay=120)
     assert lab.run(**settings).exit == 4
     lab.revert("w")
     lab.advance(30)
-    lab.run(**settings).succeeded()
+    run = lab.run(**settings | canary(soak="200s", beforeWorkers=approval))
+    (run.resume() if approval else run).succeeded()
     assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
 
 
