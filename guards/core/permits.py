@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from guards.core.replacements import Records
+from guards.shared.strict import HeldPools
 
 MACHINE, MACHINE_SET = "Machine", "MachineSet"
 
@@ -89,5 +90,6 @@ class Gate:
     While the permit is outstanding, the admission policy stops the MachineDeployment from switching to another
     MachineSet.
     """
+    held_pools: HeldPools = field(default_factory=HeldPools)
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

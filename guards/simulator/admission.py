@@ -7,6 +7,7 @@ from datetime import datetime
 
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
+from guards.shared.strict import HeldPools
 from guards.simulator.records import MachineRecord, Pool, Record, SetRecord
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
@@ -41,6 +42,8 @@ class Admission:
         """Whether the simulated policy also gates Machine deletion, as it does for the community Talos provider."""
         self.exempt: set[str] = set()
         """The names of the pools that the simulated admission policy does not gate."""
+        self.held = HeldPools()
+        """The pools whose scale-down needs a permit too. See `strict.enable`."""
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
@@ -87,7 +90,10 @@ class Admission:
         """
         if not self.bound:
             return True
-        if replicas >= min(machine_set.replicas, machine_set.deployment.replicas):
+        pool, existing = machine_set.deployment, machine_set.status.get("replicas")
+        unfilled = isinstance(existing, int) and replicas >= existing
+        scales_down = pool.name in self.held and replicas < machine_set.replicas and not unfilled
+        if replicas >= min(machine_set.replicas, pool.replicas) and not scales_down:
             return self.cached.status is not None  # parameterNotFoundAction: Deny rejects every update
 
         def covers(entry: Object) -> bool:

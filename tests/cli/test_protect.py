@@ -3,6 +3,7 @@
 """
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -49,7 +50,7 @@ def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have
     clusters = {}, {"name": "off", "protect": False}, {"name": "watched", "enforce": False}
     keys = {"enforce": True, "parameters": {"maxConcurrentUnavailable": "2"}}
     plain, protected = (files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))
-    assert "protect" not in json.dumps(plain)
+    assert not re.search("capi-rollout.protect", json.dumps(plain))
     assert [each["metadata"]["name"] for each in protected[POLICY_FILE] if each not in plain[POLICY_FILE]] == [
         "capi-rollout-protect.default",
         "capi-rollout-protect-scale.default",

@@ -137,7 +137,8 @@ CHECKS = (
     ),
     Check(
         "protect",
-        "`protect: true`: its policies are applied as exported and in effect, and admit Cluster API's core controller",
+        "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
+        "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool",
         "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         protection.pools,
     ),

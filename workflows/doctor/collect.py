@@ -11,6 +11,7 @@ from guards.kube.access import (
     LEASE,
     MACHINE,
     MACHINE_DEPLOYMENT,
+    MACHINE_HEALTH_CHECK,
     MACHINE_SET,
     ROLLOUT_PERMIT,
     WORKFLOW,
@@ -52,7 +53,7 @@ from workflows.manifests.metadata import BACKSTOP
 from workflows.plan.ahead import NODE
 from workflows.sensor import NAME as TRIGGER
 from workflows.sensor import names
-from workflows.site import Site
+from workflows.site import Site, strict
 from workflows.site.checks import checks_of
 
 T = TypeVar("T")
@@ -149,6 +150,7 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
         yield POLICY if each["kind"] == POLICY.name else BINDING, EVERYWHERE, each["metadata"]["name"]
     yield from {(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
     yield from ((ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) for cluster in site.enforced)
+    yield from ((CLUSTER, cluster.namespace, cluster.name) for cluster in filter(site.is_strict, site.clusters))
     yield WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE
     yield from {(kind, namespace, name) for kind, namespace, name, _ in references(site)}
     if site.events.enabled:
@@ -182,6 +184,8 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
     yield WORKFLOW, site.argo.namespace, "capi-rollout/cluster"
     yield from {(kind, cluster.namespace, "") for cluster in site.enforced for kind in (MACHINE, MACHINE_SET)}
     yield from {(MACHINE_DEPLOYMENT, each.namespace, "") for each in site.clusters if each.exempt.machine_deployments}
+    held = (cluster.namespace for cluster in site.enforced if strict.held_pools(site, cluster))
+    yield from {(kind, namespace, "") for namespace in held for kind in (MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)}
     if site.enforced:
         yield NODE, EVERYWHERE, ""
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from guards.shared.naming import policy_name
 from workflows.exporter.changes import Change
-from workflows.manifests.admission import crd, protection
+from workflows.manifests.admission import crd, deletion, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
 from workflows.yamls.hints import did_you_mean
@@ -15,6 +15,7 @@ from workflows.yamls.hints import did_you_mean
 _UNBOUND = {
     policy_name(""): "A cluster leaves enforce mode. Once its binding is deleted, all its held pools roll out at once.",
     protection.policy_name(""): "The pools of a cluster are no longer protected.",
+    deletion.name(""): "A Cluster is no longer protected from deletion.",
 }
 """The warning to print when an export removes an admission policy binding, keyed by the prefix of
 the binding's name.
@@ -42,7 +43,8 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
 
 
 def _bindings(prefix: str, text: str | None) -> set[str]:
-    return set(re.findall(rf"^  name: ({re.escape(prefix)}[a-z0-9-]+\.[a-z0-9-]+)$", text or "", re.MULTILINE))
+    binding = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
+    return set(re.findall(binding, text or "", re.MULTILINE))
 
 
 def _unknown_workers(site: Site) -> Iterator[str]:

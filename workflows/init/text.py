@@ -27,7 +27,7 @@ image:                       # the step image, which you build and push: docs/in
   {digest}
 
 enforce: true                # hold each machine until a run permits its removal: docs/how-it-works.md
-protect: {protect:<19} # reject deleting a pool, or scaling it down by many machines: docs/gitops.md#protect-pools
+protect: {protect:<19} # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist
@@ -61,7 +61,7 @@ def site(
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
         image=image,
         digest=f"digest: {image.digest}" if image.digest else "# digest: sha256:…         # pin it in production",
-        protect=json.dumps(any(each.enforce for each in clusters)),
+        protect="strict" if any(each.enforce for each in clusters) else "false",
         sync_period=f"syncPeriod: {format_duration(sync_period)}" if sync_period else "# syncPeriod: 1m",
         talosctl=_talosctl(clusters),
         bundle=json.dumps(bundle),

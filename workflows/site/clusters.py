@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cache
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from pydantic import (
@@ -201,6 +201,15 @@ def _zones() -> dict[str, str]:
 
 WindowText = Annotated[str, AfterValidator(_known_window)]
 
+
+def _known_protection(given: object) -> object:
+    if not (isinstance(given, bool) or given == "strict"):
+        raise ValueError(f"seen {given!r}, expected true, false or strict")
+    return given
+
+
+Protect = Annotated[bool | Literal["strict"], BeforeValidator(_known_protection)]
+
 OF_RUNS: JsonDict = {"propertyNames": {"enum": list(OF_THE_SITE)}}
 
 
@@ -265,7 +274,7 @@ class Cluster(Part):
     """Overrides the top-level `notify` for this cluster."""
     enforce: bool | None = None
     """Overrides the top-level `enforce` for this cluster."""
-    protect: bool | None = None
+    protect: Protect | None = None
     """Overrides the top-level `protect` for this cluster."""
     windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
     """Maintenance windows for this cluster's runs, replacing the top-level `windows`.

@@ -31,6 +31,7 @@ from workflows.site.clusters import (
     Defaults,
     OptionalNotification,
     Pool,
+    Protect,
     WindowText,
 )
 from workflows.site.enforce_only import require_enforce
@@ -75,9 +76,10 @@ class Site(Part):
     """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/how-it-works.md."""
     preconditions: Preconditions = Preconditions()
     """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
-    protect: bool = False
+    protect: Protect = False
     """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
-    unavailability budget. See docs/gitops.md.
+    unavailability budget. `strict` also rejects deleting a Cluster, and holds the scale-down of a pool with a soak, a
+    check or a hook per machine until a run permits it. See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
@@ -305,6 +307,13 @@ class Site(Part):
 
     def protects(self, cluster: Cluster) -> bool:
         """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""
+        return bool(self._protection_of(cluster))
+
+    def is_strict(self, cluster: Cluster) -> bool:
+        """Return whether `protect: strict` applies to a cluster."""
+        return self._protection_of(cluster) == "strict"
+
+    def _protection_of(self, cluster: Cluster) -> Protect:
         return self.enforces(cluster) and (self.protect if cluster.protect is None else cluster.protect)
 
     def provider_of(self, cluster: Cluster) -> str:

@@ -17,6 +17,7 @@ from tests.cluster.gate.verdict import condition, is_available
 from tests.cluster.labs import without_surplus
 from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from workflows import export
+from workflows.manifests.admission import deletion
 from workflows.site import load
 
 
@@ -148,11 +149,15 @@ def _remove(management: Management, namespace: str) -> None:
     """Delete the Cluster, then the gate and the namespace; this order proves that deleting a
     Cluster needs no permit.
     """
+    for cluster in management.list("clusters", namespace):  # for `protect: strict`
+        head = cluster["metadata"]
+        management.run("sh", "-c", deletion.allow_command(namespace, head["name"], head["uid"]), check=False)
     management.kubectl("-n", namespace, "delete", "workflows,clusters", "--all", "--wait=false")
     wait_for(f"the Cluster in {namespace} to be deleted", lambda: not management.list("clusters", namespace), 150, 2)
     policy = f"capi-rollout-gate.{namespace}"
     gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
     protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
-    gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale)]
-    gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale)]
+    kept = deletion.name(namespace)
+    gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale, kept)]
+    gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale, kept)]
     management.kubectl("delete", *gate, f"namespace/{namespace}", "--ignore-not-found", "--wait=false")

@@ -11,9 +11,10 @@ from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT, TALOS_CONTROL
 from guards.kube.capi.control_planes.registry import KINDS
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
+from guards.shared.strict import HeldPools
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.argocd import CHECKS, CONTROL_PLANE_HEALTH
-from workflows.site import Site
+from workflows.site import Site, strict
 
 _PERMIT = """\
 local status = obj.status or {}
@@ -63,6 +64,12 @@ _PENDING = {
 }
 """A Lua condition for each pool kind that is true while the pool still has machines to remove."""
 
+_IS_HELD = """\
+local function is_held(pools, name)
+  return pools and (pools[name] or pools["*"] and not pools["!" .. name])
+end
+"""
+
 LISTED = 50
 """The maximum number of enforce-mode clusters that get their own message in the Lua of an Argo CD health check.
 
@@ -91,6 +98,9 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
     function = f"local function check()\n{indent(check, '  ')}end\n"
     pending = _PENDING.get(kind, f"{_ROLLING_OUT} or {_SURPLUS}")
+    if scope is Scope.WORKERS and (held := _held(site)):
+        function += held
+        pending = f"{pending} or {_SURPLUS} and is_held(held[{_CLUSTER}] or held.any, obj.metadata.name)"
     if exempt := _exempt(site, scope):
         function += f"local exempt = {{\n{exempt}}}\n"
         name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
@@ -103,6 +113,17 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
         for each in site.enforced
     )
     return f"local hints = {{\n{hints}}}\n{function}{_ADD_HINT % (_LOOKUP, pending)}"
+
+
+def _held(site: Site) -> str:
+    """Return Lua that defines the pools whose scale-down `protect: strict` holds, by cluster. Empty if none."""
+    found = {f"{each.namespace}/{each.name}": strict.held_pools(site, each) for each in site.enforced}
+    if not any(found.values()):
+        return ""
+    if len(site.enforced) > LISTED:
+        found = {"any": HeldPools(("*",))}
+    tables = {key: ", ".join(f'["{each}"] = true' for each in pools.entries) for key, pools in found.items() if pools}
+    return "local held = {{\n{}}}\n{}".format("".join(f'  ["{k}"] = {{{v}}},\n' for k, v in tables.items()), _IS_HELD)
 
 
 def _exempt(site: Site, scope: Scope) -> str:

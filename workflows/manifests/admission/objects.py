@@ -5,13 +5,13 @@ update of the cluster's Machines and MachineSets. The gate's sync waves all come
 manifests (-2 to 0).
 """
 
-from guards.flags import read_parameters
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
-from workflows.manifests.admission import crd, policy, protection
+from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
+from workflows.manifests.admission import crd, deletion, policy, protection
 from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
-from workflows.site import Cluster, Site
+from workflows.site import Cluster, Site, strict
 
 CRD_FILE, PERMITS_FILE, POLICY_FILE = "gate-crd.yaml", "gate-permits.yaml", "gate-policy.yaml"
 
@@ -55,37 +55,41 @@ def definition() -> Manifest:
 def permit(site: Site, cluster: Cluster) -> Manifest:
     """Return a cluster's RolloutPermit manifest.
 
-    With `protect: true`, its metadata also holds the scale-down budget and the exempt pools.
+    With `protect`, its metadata also holds the limits of a scale-down, and the exempt and the held pools.
     """
     head = _metadata(permit_name(cluster.name), -5, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
     head |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
     if site.protects(cluster):
-        budget = read_parameters({"clusterName": cluster.name} | _budget(site, cluster)).max_concurrent_unavailable
-        head["labels"][protection.BUDGET_LABEL] = str(budget)
+        head["labels"][protection.BUDGET_LABEL] = str(strict.budget(site, cluster))
         if cluster.exempt.keys:
             head["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
+    if site.is_strict(cluster):
+        head["labels"][STEP_LABEL] = str(strict.step(site, cluster))
+        if held := strict.held_pools(site, cluster):
+            head["annotations"][HELD_ANNOTATION] = str(held)
     return manifest(policy.PERMIT_API, ROLLOUT_PERMIT.name, head)
 
 
-def _budget(site: Site, cluster: Cluster) -> dict[str, str]:
-    given = site.parameters | cluster.parameters
-    return {key: value for key, value in given.items() if key == "maxConcurrentUnavailable"}
+def _holds_scale_downs(site: Site, namespace: str) -> bool:
+    return any(strict.held_pools(site, each) for each in site.clusters_in(namespace))
 
 
 def protecting(site: Site, namespace: str) -> list[Manifest]:
-    """Return the admission policies and bindings that block pool deletion for a namespace's clusters with `protect:
-    true`.
-    """
+    """Return the admission policies and bindings for a namespace's clusters with `protect`."""
     clusters = [each.name for each in site.clusters_in(namespace) if site.protects(each)]
     if not clusters:
         return []
-    runs, scale = site.argo.namespace, protection.scale_name(namespace)
+    runs, scale, holds = site.argo.namespace, protection.scale_name(namespace), _holds_scale_downs(site, namespace)
+    core = site.cluster_api_user
     policies = {
-        protection.policy_name(namespace): protection.spec(runs, namespace, clusters, site.cluster_api_user),
-        scale: protection.scale_spec(runs, namespace),
+        protection.policy_name(namespace): protection.spec(runs, namespace, clusters, core, holds=holds),
+        scale: protection.scale_spec(runs, namespace, holds=holds),
     }
     bindings = {protection.binding_name(namespace, each): protection.binding_spec(namespace, each) for each in clusters}
     bindings[scale] = protection.scale_binding_spec(namespace)
+    if kept := [each.name for each in site.clusters_in(namespace) if site.is_strict(each)]:
+        policies[deletion.name(namespace)] = deletion.spec(namespace, kept)
+        bindings[deletion.name(namespace)] = deletion.binding_spec(namespace)
     return [
         *(manifest(_ADMISSION, _POLICY, _metadata(name, -4), spec=spec) for name, spec in policies.items()),
         *(manifest(_ADMISSION, _BINDING, _metadata(name, -3), spec=spec) for name, spec in bindings.items()),
@@ -99,7 +103,8 @@ def _policy(site: Site, namespace: str) -> Manifest:
     deletes = [_gated_delete(site, cluster) for cluster in clusters]
     exempt = [f"{cluster.name}/{pool}" for cluster in clusters for pool in cluster.exempt.keys]
     gated = list(filter(None, deletes))
-    spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt)
+    holds = _holds_scale_downs(site, namespace)
+    spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt, holds=holds)
     return manifest(_ADMISSION, _POLICY, _metadata(policy_name(namespace), -4), spec=spec)
 
 

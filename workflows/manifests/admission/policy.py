@@ -23,6 +23,7 @@ from guards.shared.naming import (
     permit_name,
     policy_name,
 )
+from guards.shared.strict import HELD_ANNOTATION
 from workflows.manifests.metadata import Manifest
 
 PERMIT_API = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
@@ -115,6 +116,16 @@ oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c,
 : size(variables.clock) > 0 ? ' {EXPIRED}' : ' {NO_CLOCK}'""",
 }
 """The policy's CEL variables by name, which the API server evaluates lazily."""
+
+IS_HELD = f"""\
+// With protect: strict, a scale-down of this MachineDeployment needs a permit.
+[params.metadata.?annotations[?'{HELD_ANNOTATION}'].orValue('').split(',')].exists(held,
+  variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
+    .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
+_OR_SCALES_DOWN = """\
+// So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
+|| variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
+&& variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
 
 _CONTROL_PLANE = """\
 // A control-plane machine needs a permit to leave etcd or to start an in-place update.
@@ -248,11 +259,14 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     control_planes: Mapping[str, str] | None = None,
     deletes: Sequence[GatedDelete] = (),
     exempt: Sequence[str] = (),
+    *,
+    holds: bool = False,
 ) -> Manifest:
     """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
 
     `control_planes` maps each cluster whose control plane is gated to the kind of that control plane. `exempt` lists
-    the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME.
+    the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME. `holds` says whether `protect:
+    strict` holds the scale-downs of any pool.
 
     The selectors for the clusters and for the Namespace's opt-out label must be on the policy itself, not only on its
     bindings. If the RolloutPermit CRD is missing, the API server ignores the bindings' selectors and rejects everything
@@ -260,6 +274,9 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     """
     clusters = list(clusters)
     variables = _VARIABLES | {"startsUpdate": _starts_update(control_planes, clusters) if control_planes else "false"}
+    if holds:  # a variable can refer only to earlier ones
+        in_a_rollout = variables.pop("removesWorker")
+        variables |= {"held": IS_HELD, "removesWorker": f"{in_a_rollout}\n{_OR_SCALES_DOWN}"}
     if exempt:
         variables["open"] += f"\n{_or_exempt(exempt)}"
 

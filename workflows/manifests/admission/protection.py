@@ -1,18 +1,19 @@
 """The admission policies for `protect: true`. They reject deleting a pool that has machines, and scaling a pool down by
-more than the budget.
+more than the budget. `protect: strict` has its own limit for the pools whose scale-down it holds.
 
 There are two policies. The main one selects a cluster's objects by label. The scale subresource needs its own, because
 a Scale object has no labels. Both read the budget and the exempt pools from the RolloutPermit's metadata.
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from guards.kube.access import CAPI, CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL, MARK, permit_name
+from guards.shared.strict import STEP_LABEL
 from workflows.manifests.admission import policy
 from workflows.manifests.metadata import Manifest
 
@@ -28,11 +29,13 @@ PROBE = "capi-rollout protection probe"
 
 The protection policy always rejects it, so a dry run shows whether the policy is active.
 """
+IGNORES_EXPIRING = " An override that expires lifts no protection."
 CORE_ACCOUNT = "capi-manager"
 """The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
 TOPOLOGY_NAME = "topology.cluster.x-k8s.io/deployment-name"
+FOR_MOVE = "clusterctl.cluster.x-k8s.io/delete-for-move"
+"""The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
 
-_FOR_MOVE = "clusterctl.cluster.x-k8s.io/delete-for-move"
 _COLLECTORS = [f"system:serviceaccount:kube-system:{n}" for n in ("generic-garbage-collector", "namespace-controller")]
 _CLUSTER = f"params.metadata.name.substring({len(permit_name(''))})"
 _KIND = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
@@ -47,7 +50,9 @@ _SAME_CLUSTER = {
 _OF_A_POOL = {
     "cluster": _CLUSTER,
     "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
-    "overrides": "params.?status.?overrides.orValue({})",
+    "overrides": """\
+// The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
+params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))""",
     "exempt": f"params.metadata.?annotations[?'{EXEMPT_ANNOTATION}'].orValue('').split(',')",
     "pools": f"""\
 // The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.
@@ -65,6 +70,10 @@ variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
     "machines": """\
 // Machines that are still being deleted count, so quick small steps add up.
 oldObject.?status.?replicas.orValue(variables.before)""",
+}
+_STRICT = {
+    "held": policy.IS_HELD,
+    "step": f"int(params.metadata.labels['{STEP_LABEL}'])",
 }
 _OF_A_TOPOLOGY = {
     "entries": "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])",
@@ -87,16 +96,20 @@ _SCALE_DOWN = """\
 // A scale-down removes no more machines than the budget allows.
 request.operation != 'UPDATE' || variables.after >= variables.before
 || variables.machines - variables.after <= variables.budget || variables.open"""
+_HELD_SCALE_DOWN = """\
+// A held scale-down removes no more machines than a run can permit in one write.
+request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
+|| variables.machines - variables.after <= variables.step || variables.open"""
 _DELETE = f"""\
 // A pool that has machines is deleted only with its Cluster, or by clusterctl move.
 request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
-|| oldObject.metadata.?annotations[?'{_FOR_MOVE}'].hasValue()"""
+|| oldObject.metadata.?annotations[?'{FOR_MOVE}'].hasValue()"""
 _TOPOLOGY = """\
 // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
 request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
 _PROBE = {
     "expression": f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE}'",
-    "message": f"{PROBE} rejected",
+    "message": f"{PROBE} rejected.{IGNORES_EXPIRING}",
     "reason": "Invalid",
 }
 
@@ -131,10 +144,13 @@ def generated_name(namespace: str, cluster: str, entry: str) -> str:
     return f"$(kubectl -n {namespace} get machinedeployments -l {labels} -o name | cut -d/ -f2)"
 
 
-def spec(run_namespace: str, namespace: str, clusters: Iterable[str], core_user: str | None = None) -> Manifest:
+def spec(
+    run_namespace: str, namespace: str, clusters: Iterable[str], core_user: str | None = None, *, holds: bool = False
+) -> Manifest:
     """Return the spec of the admission policy that protects these clusters' pools from deletion and large scale-downs.
 
-    `core_user` is the user name of the Cluster API core controller, from the config key `clusterApiUser`.
+    `core_user` is the user name of the Cluster API core controller, from the config key `clusterApiUser`. `holds` says
+    whether `protect: strict` holds the scale-downs of any of the pools.
     """
     user = "request.userInfo.username"
     core = f"{user} == '{core_user}'" if core_user else f"{user}.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
@@ -153,23 +169,25 @@ def spec(run_namespace: str, namespace: str, clusters: Iterable[str], core_user:
     entry = _text("variables.dropped[0].name")
     dropped = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
     validations = [
-        _scale_down(run_namespace, namespace),
+        *_scale_down(run_namespace, namespace, holds=holds),
         _denial(_DELETE, deleted, run_namespace, namespace, _POOL_TEXT),
         _denial(_TOPOLOGY, dropped, run_namespace, namespace, generated_name(namespace, _CLUSTER_TEXT, entry)),
         _PROBE,
     ]
     match = policy.match(namespace, clusters) | {"resourceRules": rules}
-    return _spec(match, _NOT_DELETING, _OF_A_POOL | _OF_A_TOPOLOGY | {"teardown": teardown}, validations)
+    variables = _OF_A_POOL | _OF_A_TOPOLOGY | {"teardown": teardown} | (_STRICT if holds else {})
+    return _spec(match, _NOT_DELETING, variables, validations)
 
 
-def scale_spec(run_namespace: str, namespace: str) -> Manifest:
+def scale_spec(run_namespace: str, namespace: str, *, holds: bool = False) -> Manifest:
     """Return the spec of the admission policy that limits scale-downs through the `scale` subresource.
 
     It finds the pool's cluster in `status.selector`.
     """
     rules = [policy.rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
     match = policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": rules}
-    return _spec(match, _SAME_CLUSTER, _OF_A_POOL, [_scale_down(run_namespace, namespace)])
+    variables = _OF_A_POOL | (_STRICT if holds else {})
+    return _spec(match, _SAME_CLUSTER, variables, list(_scale_down(run_namespace, namespace, holds=holds)))
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
@@ -203,14 +221,21 @@ def _text(expression: str) -> str:
 _CLUSTER_TEXT, _POOL_TEXT = _text("variables.cluster"), _text("variables.pools[0].split('/')[1]")
 
 
-def _scale_down(run_namespace: str, namespace: str) -> Manifest:
+def _scale_down(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[Manifest]:
     pool, machines = _text("variables.pools[0].replace('/', ' ')"), _text("variables.machines")
+    seen = f"{pool} has {machines} machines, and scaling it to {_text('variables.after')} removes more than"
+    if holds:  # first, because the API server reports only the first rejection
+        submit = policy.submit_command(run_namespace, namespace, _CLUSTER_TEXT, Scope.WORKERS)
+        cause = (
+            f"{seen} {_text('variables.step')} at once (protect: strict). "
+            f"Scale down in steps, and after each one let a run remove its machines ({submit})"
+        )
+        yield _denial(_HELD_SCALE_DOWN, cause, run_namespace, namespace, _POOL_TEXT)
     cause = (
-        f"{pool} has {machines} machines, and scaling it to {_text('variables.after')} removes more than "
-        f"{_text('variables.budget')} at once (maxConcurrentUnavailable). "
+        f"{seen} {_text('variables.budget')} at once (maxConcurrentUnavailable). "
         "Scale down in steps, each after the previous machines are gone"
     )
-    return _denial(_SCALE_DOWN, cause, run_namespace, namespace, _POOL_TEXT)
+    yield _denial(_SCALE_DOWN, cause, run_namespace, namespace, _POOL_TEXT)
 
 
 def _denial(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
