@@ -41,6 +41,13 @@ class Permit:
     A different Ready count means that a machine has failed or recovered since the permit was granted. Scaling down
     might then remove the wrong machine.
     """
+    expires_at: datetime | None = field(default=None, compare=False)
+    """When the admission policy stops accepting the permit. It still counts as usable until it is revoked, because a
+    gated DELETE and the policy of an earlier release ignore the expiry.
+    """
+
+    def has_expired(self, now: datetime) -> bool:
+        return self.expires_at is not None and self.expires_at <= now
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}" + ("" if self.floor is None else f" (down to {self.floor} replicas)")
@@ -62,6 +69,12 @@ class Override:
     """The target's UID. If empty, any object with this name matches."""
     generation: int | None = None
     floor: int | None = None
+    expires_at: datetime | None = None
+
+    @property
+    def until(self) -> str:
+        """Return " until TIME" for a message, or "" if the override does not expire."""
+        return f" until {self.expires_at:%Y-%m-%d %H:%M:%S} UTC" if self.expires_at else ""
 
     @property
     def as_permit(self) -> Permit:
@@ -90,6 +103,13 @@ class Gate:
     While the permit is outstanding, the admission policy stops the MachineDeployment from switching to another
     MachineSet.
     """
+    current_sets_expire_at: datetime | None = None
+    """From this time on, `current_sets` applies only while a permit is neither expired nor revoked."""
     held_pools: HeldPools = field(default_factory=HeldPools)
     stored: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""
+
+    @property
+    def entries(self) -> tuple[Permit, ...]:
+        """Return the permits, and the overrides as permits."""
+        return (*self.permits, *(each.as_permit for each in self.overrides))

@@ -60,11 +60,12 @@ class Poller:
     _errors: set[Exit] = field(default_factory=set)
     """Exit codes of the errors seen during the current outage."""
 
-    def poll(self, *, whole: bool = False) -> Snapshot:
+    def poll(self, *, whole: bool = False, also: frozenset[Kind] = frozenset()) -> Snapshot:
         """Read the cluster and return a snapshot, retrying during API outages.
 
-        With `whole`, list all Kubernetes kinds again, not only those that a watch reported as changed.
+        With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
         """
+        self._changed |= also
         snapshot = self.reachable(self.relist if whole else lambda: self._probed(self.observer.poll(self._changed)))
         self._changed = frozenset()
         return snapshot
@@ -182,7 +183,8 @@ def supervise(
         if notifier is not None:
             poll = notifier.after_poll(poll, verdict)
         rest(poller, session, poll, verdict.poll_within)
-        memory, snapshot = poll.memory, poller.poll(whole=verdict.relist)
+        also = gatekeeper.renewal.to_relist() if gatekeeper else frozenset()
+        memory, snapshot = poll.memory, poller.poll(whole=verdict.relist, also=also)
 
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:

@@ -86,6 +86,7 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "default/homelab in watch mode": ("admission-gate", watching_template, 3),
     "CRD is from an earlier release": ("admission-gate", OLD_CRD, 3),
     "export && kubectl apply -f overlay/management/capi-rollout/gate-crd.yaml &&": ("admission-gate", old_policy, 3),
+    "permits do not expire": ("admission-gate", lambda c: setattr(c.simulation.admission, "has_clock", False), 0),
     "capi-rollout explain": ("runs", suspended(), 0),
     "capi-rollout stop": ("runs", suspended(shutdown="Stop"), 3),
     "auth can-i": ("admission-gate", reply(STATUS, status(403, "forbidden")), 0),
@@ -120,6 +121,12 @@ def test_doctor_fails_while_a_gate_override_is_unused_and_passes_once_it_is_used
     permits.override(
         cluster.simulation, f"MachineSet/{head['name']}", generation=head["generation"] - writes_since, floor=2
     )
+    assert doctor().exit_code == code
+
+
+@pytest.mark.parametrize(("year", "code"), [(2000, 0), (2999, 3)])
+def test_doctor_fails_until_an_override_has_expired(doctor: Run, cluster: Installation, year: int, code: int) -> None:
+    permits.override(cluster.simulation, "Cluster/homelab", expiresAt=f"{year}-01-01T00:00:00Z")
     assert doctor().exit_code == code
 
 

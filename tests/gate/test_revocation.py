@@ -186,7 +186,7 @@ def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("waiting_for", ["controller", "node", "admission-cache", "bystander"])
-def test_waiting_run_makes_at_most_15_api_requests_a_minute(cluster, waiting_for):
+def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_a_permit(cluster, waiting_for):
     if waiting_for in ("node", "admission-cache"):
         cluster.after(5, cluster.nudge, "a")
     if waiting_for == "node":
@@ -199,7 +199,7 @@ def test_waiting_run_makes_at_most_15_api_requests_a_minute(cluster, waiting_for
     for seconds in (90, 570):
         cluster.after(seconds, lambda: counts.append(cluster.requests))
     cluster.run(571, scope="workers", workersTimeout="60m")
-    assert (counts[1] - counts[0]) / 8 <= 15
+    assert (counts[1] - counts[0]) / 8 <= (19 if waiting_for == "controller" else 15)
 
 
 @pytest.mark.thorough

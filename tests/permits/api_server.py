@@ -8,7 +8,7 @@ from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.kube.errors import Conflict, Invalid, NotFound
 from guards.kube.permits import read_gate, write_gate
-from guards.shared.naming import GATE_LIVE, GATES_SPEC
+from guards.shared.naming import GATE_CLOCK, GATE_LIVE, GATES_SPEC
 from tests.core.builders import NOON
 from tests.permits.polls import make_poll
 
@@ -30,6 +30,8 @@ class ApiServer:
 
         None if the policy is missing.
         """
+        self.clock_error: timedelta | None = timedelta(0)
+        """How far the admission policy's clock is ahead of the API server's. None if the policy has no clock."""
         self.errors: dict[str, list[Exception]] = {}
         """The errors to raise on the next attempts of a request, keyed by its description, such as "update Lease"."""
         self.requests: list[str] = []
@@ -111,5 +113,7 @@ class ApiServer:
             return self.update(kind, namespace, body)
         self._request("probe")
         if self.policy is not None:
-            raise Invalid(f"{GATE_LIVE}{body['metadata']['resourceVersion']}.{self.policy}")
+            error = self.clock_error
+            clock = "" if error is None else f"{GATE_CLOCK}{self.now() + self.ahead + error:%FT%TZ}."
+            raise Invalid(f"{GATE_LIVE}{body['metadata']['resourceVersion']}.{self.policy}{clock}")
         return body

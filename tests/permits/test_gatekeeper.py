@@ -26,7 +26,7 @@ from tests.permits.api_server import NAME, ApiServer
 from tests.permits.polls import OLD, cases, permit, sets
 
 WRITE = "update RolloutPermit"
-WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), poll_within=timedelta(minutes=5))
+WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), poll_within=timedelta(minutes=1))
 RELIST = replace(WAIT, relist=True, poll_within=timedelta(0))
 CP1, W2 = permit("cp-1"), permit("w-old", 2)
 HOLD = {"marks": {"capi-rollout/hold": "maintenance"}}

@@ -23,7 +23,7 @@ from guards.kube.api.permissions import missing_permissions
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Invalid, KubeError, Malformed
 from guards.kube.fields import text
-from guards.kube.permits import with_status
+from guards.kube.permits import enforcement, with_status
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
@@ -46,7 +46,7 @@ from workflows.doctor.kinds import (
     SERVICE_ACCOUNT,
 )
 from workflows.live.checks import try_checks
-from workflows.live.mode import prove
+from workflows.live.mode import Liveness, Proof, prove
 from workflows.manifests import rbac, settings
 from workflows.manifests.admission import objects, protection
 from workflows.manifests.metadata import BACKSTOP
@@ -89,12 +89,23 @@ def look(client: Client, site: Site) -> Facts:
         health_checks=try_checks(
             client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
         ),
-        proofs={(c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name)) for c in site.enforced},
+        proofs={
+            (c.namespace, c.name): _answer(partial(_prove_gate, client, c.namespace, c.name)) for c in site.enforced
+        },
         protections={
             (c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name, _probe_protection))
             for c in filter(site.protects, site.clusters)
         },
     )
+
+
+def _prove_gate(client: Client, namespace: str, name: str) -> Proof:
+    """Test the gate's admission policy. If it is live, the proof's reason tells why permits do not expire, if so."""
+    proof = prove(client, namespace, name)
+    if proof.state is not Liveness.LIVE:
+        return proof
+    clock = prove(client, namespace, name, lambda _, gate: enforcement(client, client, gate).no_expiry)
+    return Proof(Liveness.LIVE, clock.reason) if clock.state is Liveness.DOWN else proof
 
 
 def _probe_protection(cluster: ManagementCluster, gate: Gate) -> str | None:

@@ -2,12 +2,14 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from guards.exits import Exit
+from guards.shared.durations import parse_duration
 from workflows.live.reader import OF_A_RUN, reader
 from workflows.pause.command import Yes, ask
 from workflows.terminal.console import Problem, reported
@@ -21,6 +23,7 @@ OPEN_EXAMPLES = """\b
 examples:
   capi-rollout gate open --machine homelab-cp-x7k2p --reason "Argo is down"
   capi-rollout gate open --pool homelab-workers --reason "security fix" --dry-run
+  capi-rollout gate open --pool homelab-workers --reason "security fix" --for 2h
 """
 CLOSE_EXAMPLES = """\b
 examples:
@@ -44,6 +47,10 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
     pool: Annotated[
         str, typer.Option(metavar="NAME", help="Admit every removal in this pool until `gate close`.")
     ] = "",
+    duration: Annotated[
+        str | None,
+        typer.Option("--for", metavar="DURATION", help="Let the override expire after this time, such as 30m."),
+    ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
     yes: Yes = False,
 ) -> None:
@@ -59,8 +66,21 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
     if not reason.strip():
         raise Problem(Exit.USAGE, "--reason is empty. Next: state why the gate is opened")
     decide = partial(for_machine if machine else for_pool, name=machine or pool)
+    lifetime = None if duration is None else _lifetime(duration)
     with _change(which, reason) as change:
-        _print(change.open(decide, partial(ask, yes=yes or dry_run), dry_run=dry_run))
+        _print(change.open(decide, partial(ask, yes=yes or dry_run), dry_run=dry_run, lifetime=lifetime))
+
+
+def _lifetime(text: str) -> timedelta:
+    try:
+        lifetime = parse_duration(text)
+    except ValueError as error:
+        raise Problem(Exit.USAGE, f"--for: {error}") from error
+    if not lifetime:
+        raise Problem(
+            Exit.USAGE, "--for is zero, so the override would admit nothing. Next: pass for example --for 30m"
+        )
+    return lifetime
 
 
 @reported
@@ -101,7 +121,7 @@ def _change(which: Which, reason: str) -> "Iterator[Change]":
         raise Problem(Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {LONGEST_REASON}")
     where = which.target()
     with which.connected() as client:
-        yield Change(client, lambda: reader(client, where).poll(), reason)
+        yield Change(client, client, lambda: reader(client, where).poll(), reason)
 
 
 def _print(lines: Iterable[str]) -> None:

@@ -11,6 +11,7 @@ from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
 from guards.kube.fields import items, mapping
 from guards.kube.permits import permit_entry, with_status
 from guards.kube.ports import Object
+from guards.kube.replacements import timestamp
 
 HISTORY = 20
 
@@ -28,16 +29,17 @@ class Author:
         return {"by": self.by, "reason": self.reason, "at": f"{self.at:%Y-%m-%dT%H:%M:%SZ}"}
 
 
-def opened(gate: Gate, targets: tuple[Permit, ...], author: Author) -> Object:
+def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datetime | None = None) -> Object:
     """Return the RolloutPermit as `gate open` writes it, with an override added for each of `targets`.
 
-    An override lets machines be removed without a permit from a run.
+    An override lets machines be removed without a permit from a run, indefinitely or `until` it expires.
     """
     overrides = dict(mapping(dict(gate.stored), "status", "overrides"))
+    fields = author.fields | ({"expiresAt": timestamp(until)} if until else {})
     for target in targets:
         limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}
-        overrides[_key(target)] = author.fields | {key: value for key, value in limits.items() if value is not None}
-    return with_status(gate, {"overrides": overrides, "overrideHistory": _history(gate, "open", targets, author)})
+        overrides[_key(target)] = fields | {key: value for key, value in limits.items() if value is not None}
+    return with_status(gate, {"overrides": overrides, "overrideHistory": _history(gate, "open", targets, fields)})
 
 
 def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
@@ -53,15 +55,18 @@ def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release
     single = [each for each in overrides if each.uid and each.kind in (MACHINE, MACHINE_SET)]
     kept = [each for each in gate.permits if each not in abandoned]
     permits = (*revoked(gate.permits, author.at, kept), *revoked(single, author.at))
-    history = _history(gate, "close", (*overrides, *abandoned), author)
+    history = _history(gate, "close", (*overrides, *abandoned), author.fields)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
-    return with_status(gate, fields | ({"currentSets": {}} if release_sets else {}))
+    body = with_status(gate, fields | ({"currentSets": {}} if release_sets else {}))
+    if release_sets:
+        body["status"].pop("currentSetsExpireAt", None)
+    return body
 
 
 def _key(target: Permit) -> str:
     return f"{target.kind}/{target.name}"
 
 
-def _history(gate: Gate, action: str, targets: Iterable[Permit], author: Author) -> list[Object]:
-    new = ({"action": action, "target": _key(target), **author.fields} for target in targets)
+def _history(gate: Gate, action: str, targets: Iterable[Permit], fields: Object) -> list[Object]:
+    new = ({"action": action, "target": _key(target), **fields} for target in targets)
     return [*items(dict(gate.stored), "status", "overrideHistory"), *new][-HISTORY:]

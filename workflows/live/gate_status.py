@@ -33,6 +33,8 @@ class OverrideStatus(Document):
     by: str
     reason: str
     at: datetime | None
+    expires_at: datetime | None = None
+    """When the override ends, if it was opened with `--for`."""
 
 
 class ReplacementStatus(Document):

@@ -90,13 +90,17 @@ def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     proof = facts.proof(cluster)
-    if proof.state is Liveness.LIVE:
+    apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
+    if proof.state is Liveness.LIVE and proof.reason:
+        yield unknown(
+            f"{_name(cluster)}: live, but permits do not expire: {proof.reason}", f"capi-rollout export && {apply}"
+        )
+    elif proof.state is Liveness.LIVE:
         yield good(f"{_name(cluster)}: live, the policy rejected a dry-run probe")
     elif proof.state is Liveness.UNVERIFIED:
         check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
         yield unknown(f"{_name(cluster)} could not be probed: {proof.reason}", check)
     elif CRD_FILE in proof.reason:  # the CRD or the policy is from an earlier release
-        apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"capi-rollout export && {apply}")
     else:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", _install_permit(facts, cluster))
@@ -134,7 +138,9 @@ def leftovers(facts: Facts) -> Iterator[Row]:
 def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     active = [each for each in parse_gate(_permit(facts, cluster) or {}).overrides if _admits(facts, cluster, each)]
     close = cli_hint("gate close", cluster.name, cluster.namespace)
-    rows = [bad(f"{each.kind} {each.name} was opened by {each.by}: {each.reason}", close) for each in active]
+    rows = [
+        bad(f"{each.kind} {each.name} was opened{each.until} by {each.by}: {each.reason}", close) for each in active
+    ]
     yield from rows or [good(f"{_name(cluster)}: none is open")]
 
 
@@ -142,8 +148,10 @@ def _admits(facts: Facts, cluster: Cluster, override: Override) -> bool:
     """Return whether an operator's override of the gate is still in effect.
 
     An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
-    MachineSet's generation differs from the one recorded in the override.
+    MachineSet's generation differs from the one recorded in the override. Any override ends at its expiry.
     """
+    if override.expires_at and override.expires_at <= facts.now:
+        return False
     kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
     return kind is None or any(
         text(each, "metadata", "name") == override.name

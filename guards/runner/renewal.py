@@ -1,0 +1,85 @@
+"""Schedule the renewal of permits, so that they expire only if the run stops confirming them."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from guards.core.gate.machines.accounting import GRACE, gate_of, outstanding, usable_by
+from guards.core.gate.transitions import LIFETIME, renewed
+from guards.core.permits import Permit
+from guards.core.poll import Poll
+from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
+from guards.kube.ports import Clock
+
+FRESH = timedelta(seconds=10)
+"""The maximum age of the cluster snapshot on which a new permit may be based."""
+DUE = timedelta(seconds=30)
+"""A permit is renewed once this much of its lifetime is left."""
+AGAIN = timedelta(seconds=5)
+"""The longest time between polls while a renewal is due."""
+BEFORE_GRANT = timedelta(minutes=3)
+"""How long `currentSets` applies while its permit is not granted yet. It outlasts the back-off after a failed grant."""
+
+
+@dataclass
+class Renewal:
+    """The expiries of one step's permits. Not thread-safe."""
+
+    clock: Clock
+    is_enforced: bool = False
+    """Whether the last successful probe proved that the admission policy has a clock. If not, no expiry is written."""
+    _earliest: datetime | None = None
+    _relisted: bool = False
+
+    @property
+    def _now(self) -> datetime:
+        return self.clock.now() + self.clock.server_ahead()
+
+    def track(self, poll: Poll, permits: Iterable[Permit]) -> None:
+        """Note the permits that the RolloutPermit now has."""
+        usable = (p for p in permits if p.revoked_at is None and usable_by(p, poll.snapshot))
+        expiries = (p.expires_at for p in usable if p.expires_at and not p.has_expired(poll.snapshot.server_time))
+        self._earliest = min(expiries, default=None)
+
+    def poll_within(self) -> timedelta:
+        """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
+        if self._earliest is None:
+            return timedelta.max
+        return max(self._earliest - self._now - DUE, timedelta(0)) + AGAIN
+
+    def to_relist(self) -> frozenset[Kind]:
+        """Return the kinds that the next poll must list again for a renewal. Other polls trust their watches."""
+        self._relisted = self._is_due
+        return frozenset((MACHINE_SET, MACHINE_DEPLOYMENT) if self._relisted else ())
+
+    @property
+    def _is_due(self) -> bool:
+        return self._earliest is not None and self._earliest - self._now <= DUE
+
+    def permits(self, poll: Poll, *, confirmed: bool) -> tuple[Permit, ...]:
+        """Return the RolloutPermit's permits with their expiries up to date: the same tuple if none changes.
+
+        `confirmed` tells whether the run may still grant them.
+        """
+        before = gate_of(poll.snapshot).permits
+        if not (self.is_enforced and outstanding(poll.snapshot)):
+            return before
+        fresh = poll.snapshot.whole or self._relisted
+        after = renewed(poll, self._now, extend=confirmed and fresh and self._is_due)
+        return before if [p.expires_at for p in after] == [p.expires_at for p in before] else after
+
+    def is_tied(self, poll: Poll, sets: Mapping[str, str]) -> bool:
+        """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
+        gate = gate_of(poll.snapshot)
+        until = gate.current_sets_expire_at
+        lasts = not sets or until is None or until - poll.snapshot.server_time > FRESH + GRACE
+        return sets == gate.current_sets and lasts
+
+    def tied_until(self, poll: Poll, *, awaiting_grant: bool) -> datetime | None:
+        """Return the expiry of `currentSets`. After the grant it needs no renewal: a valid permit prolongs the tie."""
+        if not self.is_enforced:
+            return None
+        if awaiting_grant:
+            return self._now + BEFORE_GRANT
+        latest = poll.snapshot.server_time + LIFETIME
+        return min(gate_of(poll.snapshot).current_sets_expire_at or latest, latest)

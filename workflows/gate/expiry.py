@@ -1,0 +1,82 @@
+"""`gate open --for`: refuse an expiry that the admission policies would not enforce, and describe its effect."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.gate.commands import DOCTOR
+from guards.core.gate.conditions.retries import longest_delay
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.model import Snapshot
+from guards.core.permits import Gate
+from guards.core.poll import Poll
+from guards.exits import Exit
+from guards.kube.access import ROLLOUT_PERMIT
+from guards.kube.errors import Conflict, Invalid
+from guards.kube.fields import label
+from guards.kube.permits import enforcement, read_gate, with_status
+from guards.kube.ports import Clock, ManagementCluster
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from workflows.gate.opening import Opening
+from workflows.live.mode import PROBES
+from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
+from workflows.terminal.console import Problem
+
+_WITHOUT = "open the gate without --for, and close it yourself"
+
+
+def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, opening: Opening) -> None:
+    """Raise Problem unless dry runs prove that the override would end at its expiry. Raises KubeError."""
+    for _ in range(PROBES):
+        gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
+        try:
+            why = _why_not(cluster, clock, gate, opening)
+        except Conflict as error:
+            why = f"{error}. Next: try again"
+        if why is None:
+            return
+    raise Problem(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {why}")
+
+
+def _why_not(cluster: ManagementCluster, clock: Clock, gate: Gate, opening: Opening) -> str | None:
+    found = enforcement(cluster, clock, gate)
+    if found.no_expiry:
+        return f"{found.no_expiry}. Next: {DOCTOR}, or {_WITHOUT}"
+    if found.gates_delete and opening.pool.scope is Scope.CONTROL_PLANE:
+        return f"{opening.pool} is held at a DELETE, for which the admission policy has no clock. Next: {_WITHOUT}"
+    if _is_protected(gate) and _is_whole_pool(opening) and not _protection_ignores_it(cluster, gate):
+        return f"the protection policy is from an earlier release. Next: {DOCTOR}, or {_WITHOUT}"
+    return None
+
+
+def _protection_ignores_it(cluster: ManagementCluster, gate: Gate) -> bool:
+    """Return False if an active protection policy would take the override for a permanent one."""
+    body = with_status(gate, {"message": PROBE})
+    try:
+        cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
+    except Invalid as error:
+        return IGNORES_EXPIRING in str(error)
+    return True
+
+
+def _is_protected(gate: Gate) -> bool:
+    return bool(label(dict(gate.stored), BUDGET_LABEL))
+
+
+def _is_whole_pool(opening: Opening) -> bool:
+    return any(not target.uid for target in opening.targets)
+
+
+def until_expiry(poll: Poll, opening: Opening, until: datetime) -> Opening:
+    """Return the opening with the effect and the warnings of an override that expires at `until`."""
+    time, warnings = f"{until:%Y-%m-%d %H:%M:%S} UTC", opening.warnings
+    effect = f"{opening.effect}\nThe override expires at {time}."
+    if _is_whole_pool(opening):
+        effect = f"It rolls out without permits, order or budget until {time}, even after later commits."
+        if _is_protected(gate_of(poll.snapshot)):
+            effect += (
+                "\nIt stays protected from deletion and large scale-downs: only an override without --for lifts that."
+            )
+    if until - poll.snapshot.server_time < (delay := longest_delay(poll, opening.pool)):
+        warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
+    return replace(opening, effect=effect, warnings=warnings)
