@@ -6,10 +6,17 @@ Workflow's status.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 
+from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.stages import Stage
+
+LONGEST_HOLD = timedelta(minutes=10)
+"""How long a machine may be held after its `beforeMachine` hooks before they must run again."""
+MOST_REPEATS = 2
+SIDE_EFFECTS = timedelta(minutes=3)
+"""How long after the end of before hooks a new hold is attributed to them. A check may be slow to notice a change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +70,53 @@ class HookRun:
     failure: str = ""
     """The hook that failed, and how; empty if all succeeded."""
     results: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Preparation:
+    """The latest call of before hooks for a machine that has not left yet. Times are the API server's."""
+
+    round: int
+    hooks: str
+    """The phases and names of the hooks, for messages."""
+    began_at: datetime
+    counts_from: datetime
+    """The time from which the next poll adds to `held`. It lies ahead while the machine is not held."""
+    held: timedelta = timedelta(0)
+    repeats: int = 0
+    """How often the hooks have run again because they had become stale."""
+    ended_at: datetime | None = None
+    disturbed: bool = False
+    """Whether a hold began while the hooks ran, or within SIDE_EFFECTS."""
+    stable_at: datetime | None = None
+    """The end of the `stableFor` period that this disturbance restarted."""
+    needs_a_person: bool = False
+    """Whether the repeats are used up, and nothing else holds the machine."""
+
+    @property
+    def is_stale(self) -> bool:
+        return self.held > LONGEST_HOLD
+
+    @property
+    def is_exhausted(self) -> bool:
+        return self.is_stale and self.repeats >= MOST_REPEATS
+
+    def is_recent(self, now: datetime) -> bool:
+        """Return whether a hold that begins now may be an effect of the hooks."""
+        return self.ended_at is None or now <= max(self.ended_at + SIDE_EFFECTS, self.stable_at or self.ended_at)
+
+    @property
+    def question(self) -> str:
+        """Return what a person is told once the repeats are used up."""
+        return (
+            f"the hooks {self.hooks} ran {self.repeats + 1} times, and each time the machine was then held for more "
+            f"than {format_duration(LONGEST_HOLD)}. A new run repeats them; if their work still stands, let it go"
+        )
+
+
+def blame(hooks: str) -> str:
+    """Return the remark that names the hooks which may have caused a hold. Empty without hooks."""
+    return hooks and f"this began with the hooks {hooks}, which may be the cause"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,182 @@
+"""After a long hold `beforeMachine` runs again, and a hold that a before hook causes names the hook."""
+
+import pytest
+
+from guards.kube.lease.annotations import lease_state_of
+from guards.shared.naming import lease_name
+from guards.simulator import faults
+from tests.hooks.argo import AFTER, BEFORE, START, Hooked
+from tests.replacement.lab import HOUR, IN_PLACE
+
+pytestmark = pytest.mark.thorough
+SLOW = {"pollInterval": "5m", "controlPlaneTimeout": "60m", "workersTimeout": "60m"}
+
+
+def one_worker(**options) -> Hooked:
+    lab = Hooked("w", workers={"w": 1}, **options)
+    lab.check_interval, lab.seconds_of[BEFORE] = 20, 30
+    lab.result_of = lambda call: f"call {len(lab.called(BEFORE))}"
+    return lab
+
+
+def suspend(lab: Hooked, seconds: float) -> None:
+    lab.set_suspend(True)
+    lab.after(seconds, lab.set_suspend, False)
+
+
+def fails_after_the_hook(lab: Hooked, seconds: float, *, times: int = 1, delay: float = 0, **fields) -> None:
+    """Add a check that fails for `seconds`, from `delay` after the start of each of the first `times` hooks."""
+    lab.check(
+        lambda: not any(0 <= lab.seconds - c.started - delay < seconds for c in lab.called(BEFORE)[:times]), **fields
+    )
+
+
+def stored_waits(lab: Hooked) -> str:
+    lease = lab.find("Lease", lease_name("homelab"))
+    state = lease_state_of(lease.body | {"metadata": {"annotations": lease.annotations}})
+    return "; ".join(each.text for each in state.progress.waits)
+
+
+@pytest.mark.parametrize(("seconds", "calls"), [(480, 1), (780, 2)], ids=["8 minutes", "13 minutes"])
+@pytest.mark.parametrize("hold", ["suspend", "check", "check and a new pod", "other machine"])
+def test_before_machine_hook_runs_again_only_after_a_hold_of_more_than_ten_minutes(hold, seconds, calls):
+    lab = one_worker()
+    if hold == "suspend":
+        lab.during(BEFORE, suspend, lab, seconds)
+    elif hold == "other machine":
+        lab.during(BEFORE, faults.not_ready, lab, "cp-2")
+        lab.during(BEFORE, lab.after, seconds, faults.recover, lab, "cp-2")
+    else:
+        fails_after_the_hook(lab, seconds)
+    if hold == "check and a new pod":
+        lab.during(BEFORE, lab.after, 400, lab.kill_pod)
+    lab.run(**SLOW).succeeded()
+    assert (len(lab.called(START)), len(lab.called(BEFORE))) == (1, calls)
+    assert lab.grants[0].at > lab.called(BEFORE)[-1].ended
+    assert lab.called(AFTER)[0].values["prepared"] == f"call {calls}"
+
+
+def test_suspension_counts_although_argo_reports_the_end_of_the_hook_only_after_resume():
+    lab = one_worker()
+    lab.seconds_of[BEFORE] = 910
+    lab.during(BEFORE, suspend, lab, 900)
+    lab.following(BEFORE, lab.seconds_of.clear)
+    lab.run(**SLOW).succeeded()
+    assert len(lab.called(BEFORE)) == 2
+
+
+def test_time_without_a_pod_counts_as_a_hold():
+    lab = one_worker()
+    lab.during(BEFORE, lab.after, 10, lab.kill_pod)
+    usual = lab.start
+
+    def start(**parameters):
+        run = usual(**parameters)
+        fail_pod = run.fail_pod
+        run.fail_pod = lambda: (fail_pod(), lab.advance(1200))
+        return run
+
+    lab.start = start
+    lab.run(**SLOW).succeeded()
+    assert [call.started > 1200 for call in lab.called(BEFORE)] == [False, True]
+    assert lab.grants[0].at > lab.called(BEFORE)[1].ended
+
+
+def test_hook_runs_again_before_an_in_place_update_too():
+    lab = Hooked(provider="talos-community")
+    lab.control_plane.in_place = True
+    lab.commit("cp")
+    lab.advance(3)
+    lab.during(BEFORE, suspend, lab, 900)
+    lab.run(until=lambda: lab.called(AFTER), **IN_PLACE, **SLOW)
+    assert lab.order[1:] == [(BEFORE, "cp-1"), (BEFORE, "cp-1"), (AFTER, "cp-1")]
+
+
+@pytest.mark.parametrize("delay", ["slow hook", "back-off", "stableFor"])
+def test_hook_does_not_run_again_after_a_delay_that_is_no_hold(delay):
+    lab = one_worker()
+    if delay == "slow hook":
+        lab.seconds_of[BEFORE] = 1200
+    elif delay == "stableFor":
+        fails_after_the_hook(lab, 60, stable_seconds=900)
+    else:  # the permit follows a hold of nine minutes, and stays unused for as long again
+        lab.stall("w")
+        lab.advance(150)  # so that the controller retries just before the hold ends
+        lab.during(BEFORE, suspend, lab, 540)
+    lab.run(2 * HOUR, until=lambda: lab.removed, **SLOW)
+    (call,) = lab.called(BEFORE)
+    assert lab.removed_at("w-1") > call.started + 800
+
+
+def test_stable_for_counts_as_a_hold_if_something_else_restarted_it():
+    lab = one_worker()
+    lab.stall("w")
+    lab.advance(330)  # so that the controller retries just before the permit
+    fails_after_the_hook(lab, 100, delay=300, stable_seconds=900)
+    lab.run(2 * HOUR, until=lambda: lab.removed, **SLOW)
+    assert (len(lab.called(BEFORE)), lab.removed) == (2, ["w-1"])
+
+
+def test_hook_does_not_run_again_until_a_revoked_permit_has_become_unusable():
+    lab = one_worker()
+    lab.stall("w")
+    lab.run(until=lambda: lab.grants)
+    lab.stop_run()
+    revoked = lab.seconds
+    lab.rerun(until=lambda: len(lab.called(BEFORE)) == 2)
+    assert lab.called(BEFORE)[1].started >= revoked + 39
+
+
+def test_hook_does_not_run_again_during_a_slow_departure():
+    lab = one_worker()
+    lab.plan("w-1", drain=1200)
+    lab.run(**SLOW).succeeded()
+    assert len(lab.called(BEFORE)) == 1
+
+
+def test_person_is_asked_after_two_repeats_and_the_printed_override_keeps_the_last_result():
+    lab = one_worker()
+    fails_after_the_hook(lab, 700, times=9)
+    lab.once(lambda: lab.urgent, lambda: lab.after(600, lab.override, "w-1"))
+    lab.run(2 * HOUR, pollInterval="1m").succeeded()
+    page = lab.urgent[0]
+    assert (len(lab.called(BEFORE)), lab.grants, page.at < lab.called(BEFORE)[2].started + 900) == (3, [], True)
+    assert "beforeMachine (prepare) ran 3 times" in page.text
+    assert page.text.endswith("gate open --cluster homelab --cluster-namespace default --machine w-1 --reason REASON")
+    assert lab.called(AFTER)[0].values["prepared"] == "call 3"
+
+
+@pytest.mark.parametrize(("phase", "name"), [(START, "snapshot"), (BEFORE, "prepare")])
+@pytest.mark.parametrize("delay", [0, 100], ids=["at once", "after the permit"])
+def test_notifications_and_the_lease_name_a_hook_that_makes_a_check_fail(phase, name, delay):
+    lab = one_worker(hooks={"": {phase: [name]}})
+    lab.stall("w")
+    lab.check(lambda: not any(lab.seconds > call.started + delay for call in lab.called(phase)), name="ceph")
+    lab.after(1000, lab.kill_pod)
+    lab.run(2 * HOUR, until=lambda: lab.urgent, **SLOW)
+    texts = [each.text for each in lab.messages if "ceph does not pass" in each.text]
+    assert (lab.removed, len(texts)) == ([], 2)
+    assert all(f"began with the hooks {phase} ({name})" in text for text in (*texts, stored_waits(lab)))
+
+
+@pytest.mark.parametrize("when", ["later", "after the departure"])
+def test_hook_is_not_named_if_the_check_fails_for_another_reason(when):
+    lab = one_worker()
+    if when == "later":
+        lab.stall("w")
+        fails_after_the_hook(lab, HOUR, delay=300)
+    else:
+        lab.check_fails_after_a_removal()
+    lab.run(600, **SLOW)
+    assert "does not pass" in stored_waits(lab)
+    assert "hook" not in stored_waits(lab).partition("; ")[0]
+
+
+def test_hook_that_keeps_using_up_the_window_is_named_and_then_a_person_is_asked():
+    lab = one_worker()
+    lab.seconds_of[BEFORE] = 900
+    windows = "; ".join(f"0{hour}:00 15m" for hour in range(5))
+    lab.run(5 * HOUR, until=lambda: lab.urgent, windows=windows, pollInterval="5m")
+    held = [each.text for each in lab.messages if "maintenance window" in each.text]
+    assert ["began with the hooks" in text and "beforeMachine (prepare)" in text for text in held] == [True] * 3
+    assert (len(lab.called(BEFORE)), "beforeMachine (prepare) ran 3 times" in lab.urgent[0].text) == (3, True)
