@@ -105,6 +105,19 @@ def test_machine_that_never_had_a_node_goes_although_a_check_fails():
     assert (workers(lab), lab.records) == (["w-1", "w-2", "w-3"], [])
 
 
+def test_more_machines_without_a_host_than_the_budget_go_in_steps_without_an_override():
+    lab = held()
+    lab.change("w", replicas=7)
+    lab.advance(HOUR)
+    for replicas in (6, 5, 4, 3):
+        lab.scale("w", replicas)
+        lab.advance(30)
+        run = lab.run(acknowledge="true", **SOAKING)
+        assert len(workers(lab)) == replicas, run.sentence
+    run.succeeded()
+    assert workers(lab) == ["w-1", "w-2", "w-3"]
+
+
 def test_replica_without_a_machine_goes_without_a_run():
     lab = held()
     lab.change("cp", version="v1.35.1")  # Cluster API creates no worker until the control plane is upgraded
