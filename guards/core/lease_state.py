@@ -149,12 +149,15 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     """Return the run state, extended with data that earlier runs stored in the Lease.
 
     The data is how long each pool's replacements took, and the pools whose soak time or health checks an older release
-    left unfinished. If a pool has no measured durations, the typical duration from watch mode is used.
+    left unfinished. If a pool has no measured durations, the typical duration from watch mode is used. A check that has
+    failed since a hook of the last run still names that hook, whose effect outlasts the run.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
     unconfirmed = memory.unconfirmed.union(ledger.progress.unconfirmed if ledger.progress else ())
-    return replace(memory, replacement_times={**paces, **measured, **memory.replacement_times}, unconfirmed=unconfirmed)
+    blamed = {**(ledger.progress.blamed if ledger.progress else {}), **memory.blamed}
+    times = {**paces, **measured, **memory.replacement_times}
+    return replace(memory, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed)
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:

@@ -1,25 +1,21 @@
-"""Names that the pods' code and the WorkflowTemplate share for the Argo steps of one machine's replacement.
-
-These steps run the machine's hooks and display its progress in the UI. The code calls them a round.
-"""
+"""Names that the pods' code and the WorkflowTemplate share for rounds."""
 
 import re
 from enum import StrEnum
 
 ROUNDS = "rounds"
-"""The name of the Argo Steps template that loops over the machines, running each one's hooks and displaying its
-progress.
+"""The name of the Argo Steps template that loops over the rounds.
 
 It runs in parallel with the step `control-plane` or `workers`.
 """
 ROUND = "round"
-"""The name of the Argo Steps template that runs one machine's hooks and shows its replacement in the Argo UI.
+"""The name of the Argo Steps template for one round.
 
 Two other things have the same name: the subcommand that the template's pods run, and the global Workflow output that
 makes the Workflow loop over one more machine.
 """
 MACHINE = "machine"
-"""The name of the Argo Steps template that runs one machine's hooks and displays the progress of its replacement.
+"""The name of the Argo Steps template for the stages of a round.
 
 It has one step for each stage, such as the hooks or the soak time. The Argo UI shows it under the Machine's name.
 """

@@ -6,7 +6,7 @@ from guards.kube.lease.annotations import lease_state_of
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.hooks.argo import AFTER, BEFORE, START, Hooked
-from tests.replacement.lab import HOUR, IN_PLACE
+from tests.replacement.lab import CLOSED_WINDOW, HOUR, IN_PLACE
 
 pytestmark = pytest.mark.thorough
 SLOW = {"pollInterval": "5m", "controlPlaneTimeout": "60m", "workersTimeout": "60m"}
@@ -157,6 +157,17 @@ def test_notifications_and_the_lease_name_a_hook_that_makes_a_check_fail(phase, 
     texts = [each.text for each in lab.messages if "ceph does not pass" in each.text]
     assert (lab.removed, len(texts)) == ([], 2)
     assert all(f"began with the hooks {phase} ({name})" in text for text in (*texts, stored_waits(lab)))
+
+
+@pytest.mark.parametrize("recovers", [False, True])
+def test_next_run_names_the_hook_only_if_the_check_has_failed_ever_since(recovers):
+    lab = one_worker()
+    lab.check(lambda: not lab.called(BEFORE) or (recovers and 250 < lab.seconds < 500))
+    lab.run(200, **SLOW)
+    lab.advance(100)
+    lab.rerun(400, windows=CLOSED_WINDOW, pollInterval="1m")
+    assert "does not pass" in stored_waits(lab)
+    assert ("began with the hooks" in stored_waits(lab)) is not recovers
 
 
 @pytest.mark.parametrize("when", ["later", "after the departure"])

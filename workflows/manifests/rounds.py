@@ -1,7 +1,4 @@
-"""The Argo templates that run each machine's hooks and display the progress of its replacement in the Argo UI.
-
-Each machine gets its own group of Workflow steps, called a round. The group also shows delays such as the soak time.
-"""
+"""The Argo templates of the rounds."""
 
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
@@ -25,8 +22,7 @@ a machine to replace. This works because Argo evaluates the expression again at 
 
 
 def rounds(site: Site) -> Steps:
-    """Return the Argo template that runs each replaced machine's hooks and displays its progress in the UI, as one
-    group of steps per machine.
+    """Return the Argo template that loops over the rounds.
 
     It runs in parallel with the step that supervises the rollout, and stops when that step ends.
     """

@@ -122,6 +122,24 @@ def test_failing_hook_in_any_phase_fails_the_run_and_is_named_in_the_message(new
 
 
 @pytest.mark.deep
+def test_printed_command_drops_a_failed_hook_once_and_keeps_the_replacement_open(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 1, WEB: 1}, settings=hooks("afterMachine") | {"soak": "5s"})
+    (old,) = lab.machines(WEB)
+    direct(lab, afterMachine="fail")
+    lab.commit(1, WEB)
+    run = lab.submit("workers")
+    lab.finish(run, 3, "hook")
+    (command,) = re.findall(r"kubectl -n \S+ patch rolloutpermit .*?\]'", run.message)
+    record = json.loads(lab.execute(f"{command} -o json"))["status"]["replacements"][old]
+    assert (record["pending"], "availableAt" in record) == ([], False)
+    assert "rejected" in lab.execute(f"{command} || echo rejected")
+
+    run = lab.submit("workers")
+    lab.finish(run)
+    assert (calls(lab, run), "soaks for 5s" in lab.log(run)) == ([], True)
+
+
+@pytest.mark.deep
 def test_run_completes_when_pods_are_killed_in_each_hook_phase(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=hooks(retries=1))
     direct(lab, beforeRollout="hang")
