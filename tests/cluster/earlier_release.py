@@ -1,6 +1,4 @@
-"""Extract an earlier release from git history: the last one that did not record machine replacements in the
-RolloutPermit.
-"""
+"""Extract an earlier release from git history."""
 
 import subprocess
 import sys
@@ -11,7 +9,8 @@ import pytest
 
 from tests.cluster.management import ROOT
 
-COMMIT = "de0afab"
+WITHOUT_RECORDS, WITHOUT_EXPIRY = "de0afab", "2a84f003"
+"""The last releases that did not record replacements, and whose permits did not expire."""
 
 
 @dataclass(frozen=True)
@@ -30,11 +29,11 @@ class Release:
         assert done.returncode == 0, done.stdout + done.stderr
 
 
-def extracted(folder: Path) -> Release:
+def extracted(folder: Path, commit: str = WITHOUT_RECORDS) -> Release:
     """Extract the release into `folder`. Skips the test in a tree without that commit."""
-    command = "git", "-C", ROOT, "archive", COMMIT, "guards", "workflows"
+    command = "git", "-C", ROOT, "archive", commit, "guards", "workflows"
     archive = subprocess.run(command, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"commit {COMMIT} is not in the git history; in a shallow clone, run: git fetch --unshallow")
+        pytest.skip(f"commit {commit} is not in the git history; in a shallow clone, run: git fetch --unshallow")
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     return Release(folder)

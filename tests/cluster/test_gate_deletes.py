@@ -43,10 +43,13 @@ HELD_DELETES = {
     "revoked permit": Delete(status=permit("Machine", revokedAt=THEN)),
     "override of another machine": Delete(status=override("Machine/other")),
     "unhealthy, but not handed to its owner": Delete("unhealthy"),
+    "override with an expiry": Delete(status=override("Machine/hooked", expiresAt="2999-01-01T00:00:00Z")),
+    "pool override with an expiry": Delete(status=override("Cluster/a", expiresAt="2999-01-01T00:00:00Z")),
     "healthy again": Delete("recovered"),
 }
 ADMITTED_DELETES = {
     "permit": Delete(status=permit("Machine")),
+    "expired permit": Delete(status=permit("Machine", expiresAt=THEN)),
     "machine override": Delete(status=override("Machine/hooked")),
     "open control plane": Delete(status=override("KubeadmControlPlane/cp")),
     "open cluster": Delete(status=override("Cluster/a")),

@@ -3,10 +3,12 @@
 They use a private API server, because the CRD is cluster-wide.
 """
 
+import json
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,11 +18,11 @@ import yaml
 from guards.core.gate.transitions import revoked
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import probe, read_gate, write_gate
+from guards.kube.permits import enforcement, probe, read_gate, write_gate
 from tests.cluster.admission import GROUP, Gate, path_of, until
 from tests.cluster.api import Object
-from tests.cluster.earlier_release import extracted
-from tests.cluster.management import SITE, wait_for
+from tests.cluster.earlier_release import WITHOUT_EXPIRY, extracted
+from tests.cluster.management import SITE
 from tests.cluster.private_api import private_api
 from tests.cluster.test_gate_policy import THEN, permit
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
@@ -36,18 +38,18 @@ class Installation:
     policies: dict[str, Object]
 
     def use(self, crd: str, policy: str) -> None:
-        """Install the `old` or `new` version of the CRD and of the admission policy, and wait until the API server uses
-        them.
+        """Install a version of the CRD and of the admission policy, and wait until the API server uses them.
+
+        `old` has no replacement records, and `timeless` no expiry.
         """
         gate = self.gate
-        gate.apply(self.crds[crd], self.policies[policy])
+        marked = json.dumps(self.policies[policy]).replace("'capi-rollout gate", f"'{policy}: capi-rollout gate")
+        gate.apply(self.crds[crd], json.loads(marked))
         options = {"dry_run": "All", "query_params": [("fieldValidation", "Strict")]}
-        records = {"status": {"replacements": {}}}
-        until(
-            lambda: gate.send("PATCH", gate.status_path, records, **options), 200 if crd == "new" else "unknown field"
-        )
-        # The old policy's message ends with the resourceVersion.
-        wait_for("the policy", lambda: gate.probe().message.rstrip(".")[-1].isdigit() is (policy == "old"), 30, 0.1)
+        for status, known in (({"replacements": {}}, crd != "old"), ({"currentSetsExpireAt": THEN}, crd == "new")):
+            request = partial(gate.send, "PATCH", gate.status_path, {"status": status}, **options)
+            until(request, 200 if known else "unknown field")
+        until(gate.probe, f"{policy}: capi-rollout gate")
 
     def probe(self) -> str | None:
         return probe(self.client, read_gate(self.client, self.gate.namespace, "a"))
@@ -55,16 +57,19 @@ class Installation:
 
 @pytest.fixture(scope="module")
 def installation(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
-    release, folder = extracted(tmp_path_factory.mktemp("release")), tmp_path_factory.mktemp("api")
+    folder, old, timeless = map(tmp_path_factory.mktemp, ("api", "old", "timeless"))
+    releases = {"old": extracted(old), "timeless": extracted(timeless, WITHOUT_EXPIRY)}
     with private_api(folder) as kubeconfig, closing(Client(connect(str(kubeconfig)))) as client:
         gate = Gate(SimpleNamespace(kubeconfig=kubeconfig), GROUP)
-        site = release.tree / "rollout.yaml"
-        site.write_text(yaml.safe_dump(old_config(gate)))
-        release.export(site)
-        crd, policy = (first_object(release.tree, name) for name in (CRD_FILE, POLICY_FILE))
+        crds, policies = {"new": gate.crd}, {"new": gate.policy}
+        for age, release in releases.items():
+            site = release.tree / "rollout.yaml"
+            site.write_text(yaml.safe_dump(old_config(gate)))
+            release.export(site)
+            crds[age], policies[age] = (first_object(release.tree, name) for name in (CRD_FILE, POLICY_FILE))
         gate.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": gate.namespace}})
         gate.install()
-        yield Installation(gate, client, {"old": crd, "new": gate.crd}, {"old": policy, "new": gate.policy})
+        yield Installation(gate, client, crds, policies)
 
 
 def old_config(gate: Gate) -> Object:
@@ -99,3 +104,13 @@ def test_permit_can_be_revoked_while_the_crd_of_an_earlier_release_is_installed(
         gate.must("GET", path_of(gate.permits[0]))["status"]["permits"]
         == permit("MachineSet", revokedAt=THEN)["permits"]
     )
+
+
+@pytest.mark.parametrize(("crd", "policy"), [("timeless", "timeless"), ("timeless", "new"), ("new", "timeless")])
+def test_gate_without_an_expiry_is_live_but_proves_no_clock(installation: Installation, crd: str, policy: str) -> None:
+    gate, client = installation.gate, installation.client
+    for versions, has_clock in (((crd, policy), False), (("new", "new"), True)):
+        installation.use(*versions)
+        gate.set_status({})
+        found = enforcement(client, client, read_gate(client, gate.namespace, "a"))
+        assert (found.problem, found.no_expiry is None) == (None, has_clock)

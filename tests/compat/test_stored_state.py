@@ -1,8 +1,9 @@
-"""Tests that this version reads all mid-rollout state that release de0afab stored in the Lease and the RolloutPermit.
+"""Tests that this version reads all mid-rollout state that releases de0afab and 2a84f003 stored.
 
 `states.py` produced the stored files.
 """
 
+import base64
 import json
 from dataclasses import fields
 from datetime import datetime, timedelta
@@ -12,29 +13,33 @@ from typing import Any
 import pytest
 
 from guards.core.lease_state import LeaseState
+from guards.core.rounds import Round
 from guards.core.run_state import RunState
 from guards.kube.lease.annotations import lease_state_of
 from guards.kube.lease.lock import Holder
-from guards.kube.permits import parse_gate, permit_entry
+from guards.kube.permits import is_stored, parse_gate, permit_entry
 from guards.shared.canary import of_pool
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode
+from tests.status.test_earlier_releases import report
 from workflows.site import Site
 
 HERE = Path(__file__).parent
 STATES = ("held", "revoked", "suspended")
+LATER, WITH_RECORDS = "2a84f003", (*STATES, "permitted", "hook_pending", "hook_failed")
 CLUSTER = "3480c0a8-6748-0185-12ed-41124c530a14"
 CP, W = "221ca685-61d4-80b0-9d6b-9f1dafaa31a5", "a24b5351-3d6e-45d0-8aa7-222a388e12c5"
 CP_1 = "ddd8ff84-069c-611d-a65c-4abc33daa86a"
 PERMIT = "kind name uid generation floor granted_at revoked_at"
+DEPARTURE = "machine node addresses version prepared"
 WAIT = "rule reason seen until suspends key pool before"
 
 
-def stored(name: str) -> Any:
-    return json.loads((HERE / f"stored/de0afab/{name}.json").read_text())
+def stored(name: str, release: str = "de0afab") -> Any:
+    return json.loads((HERE / f"stored/{release}/{name}.json").read_text())
 
 
-def ledger(name: str) -> LeaseState:
-    return lease_state_of(stored(name)["Lease"])
+def ledger(name: str, release: str = "de0afab") -> LeaseState:
+    return lease_state_of(stored(name, release)["Lease"])
 
 
 def at(time: str, day: int = 5) -> datetime:
@@ -199,3 +204,82 @@ def test_health_checks_parameter_is_encoded_exactly_as_in_the_earlier_release(tm
     config.write_text(json.loads((HERE / "releases/de0afab.json").read_text())["enforced.yaml"])
     site = Site.load(config)
     assert site.own_parameters(site.clusters[0])["checks"] == stored("parameters")["checks"]
+
+
+@pytest.mark.parametrize("name", WITH_RECORDS)
+def test_rollout_permit_with_replacement_records_is_written_back_unchanged(name: str) -> None:
+    gate = parse_gate(stored(name, LATER)["RolloutPermit"])
+    assert is_stored(gate)
+    assert {each.expires_at for each in (*gate.permits, *gate.overrides)} | {gate.current_sets_expire_at} == {None}
+
+
+@pytest.mark.parametrize("name", WITH_RECORDS)
+def test_no_field_of_a_stored_round_has_been_renamed_or_removed(name: str) -> None:
+    progress = json.loads(stored(name, LATER)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
+    keys = {key for each in progress["memory"].get("rounds", ()) for key in each}
+    assert keys - {field.name for field in fields(Round)} == set()
+    assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
+
+
+def test_unused_permit_keeps_its_round_its_spec_and_the_result_of_its_hook() -> None:
+    gate, memory = parse_gate(stored("permitted", LATER)["RolloutPermit"]), ledger("permitted", LATER).progress
+    assert [values(each, f"{PERMIT} ready") for each in gate.permits] == [
+        ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 2, at("00:31:02"), None, 3)
+    ]
+    (record,) = gate.records.replacements
+    assert values(record, "name pool cause opened_at departed_at") == (
+        "w-1",
+        "workers/w",
+        "permit",
+        at("00:31:02"),
+        None,
+    )
+    assert values(record.permitted, DEPARTURE) == ("w-1", "w-1", "10.90.1.4", "v1.35.0", {"prepare": "disk of w-1"})
+    assert (gate.current_sets, gate.records.roster["workers/w"]) == ({"w": "w-4efbc"}, {"w-1", "w-2", "w-3"})
+    assert [values(each, "number machine pool stage since stages") for each in memory.rounds] == [
+        (1, "w-1", "workers/w", "replace", at("00:31:02.950"), ("become-available",))
+    ]
+
+
+def test_running_after_hook_keeps_its_record_and_its_inputs() -> None:
+    (record,) = parse_gate(stored("hook_pending", LATER)["RolloutPermit"]).records.replacements
+    assert values(record, "departed departed_at gone_at successor was_ready available_at") == (
+        ("w-1", at("00:00:56"), at("00:00:59"), "w-4", True, at("00:01:16"))
+    )
+    assert [values(each, DEPARTURE) for each in record.pending] == [
+        ("w-1", "w-1", "10.90.1.4", "v1.35.0", {"prepare": "disk of w-1"})
+    ]
+    (running,) = ledger("hook_pending", LATER).progress.rounds
+    assert values(running, "machine stage record finished") == ("w-1", "finish", "w-1", False)
+    inputs = json.loads(base64.b64decode(running.calls["afterMachine"]))["purge"]
+    assert (inputs["successor"], inputs["prepared"]) == ("w-4", "disk of w-1")
+
+
+def test_failed_after_hook_stays_pending_and_its_run_stays_failed() -> None:
+    failed, item = ledger("hook_failed", LATER), stored("hook_failed", LATER)["RolloutPermit"]
+    (record,) = parse_gate(item).records.replacements
+    assert (record.successor, [each.machine for each in record.pending]) == ("w-5", ["w-2"])
+    assert values(failed.outcome, "run exit at") == ("run-1", 3, at("00:02:08"))
+    assert [values(each, "number machine finished") for each in failed.progress.rounds] == [(2, "w-2", True)]
+
+
+def test_soaking_replacement_and_unused_override_keep_their_records() -> None:
+    gate = parse_gate(stored("held", LATER)["RolloutPermit"])
+    assert [values(each, "name cause successor available_at") for each in gate.records.replacements] == [
+        ("cp-1", "permit", "cp-4", at("00:14:20")),
+        ("w-4", "unpermitted", "", None),
+    ]
+    assert [values(each, "name generation floor by") for each in gate.overrides] == [("w-4efbc", 4, 2, "alice")]
+
+
+@pytest.mark.thorough
+def test_report_reads_a_finished_workflow_with_rounds_and_hooks() -> None:
+    workflow = stored("hook_failed", LATER)["Workflow"]
+    workflow["metadata"]["creationTimestamp"] = "2026-01-05T00:00:03Z"  # the simulated Argo set none
+    found = report(workflow)
+    assert [(each.name, each.attempts) for each in found.steps] == [
+        ("preflight", 1),
+        ("control-plane", 1),
+        ("workers", 1),
+    ]
+    assert (found.run.exit, "afterMachine hook purge failed" in found.run.reason) == (3, True)

@@ -64,7 +64,7 @@ def test_step_revokes_its_unused_permit_when_its_workflow_is_deleted(new_lab: Ne
 
 @pytest.mark.deep
 def test_permit_left_behind_by_a_deleted_workflow_allows_only_one_machine_removal(new_lab: NewLab) -> None:
-    """The killed pod cannot revoke its permit, so the permit allows one removal, but no second one."""
+    """The killed pod cannot revoke its permit, so until it expires it allows one removal, but no second one."""
     lab = new_lab({CP: 1, WEB: 3})
     with permits_unused(lab):
         lab.commit(1, WEB)

@@ -1,13 +1,11 @@
 """Tests that a controller that a new commit wakes from back-off cannot use a permit granted for the old spec."""
 
-from threading import Event
-
 import pytest
 
 from tests.cluster.disturbed import kill_step
 from tests.cluster.gate.faults import back_off
-from tests.cluster.gate.lab import CP, NUDGE, WEB, Lab, NewLab, version
-from tests.cluster.management import Run
+from tests.cluster.gate.lab import CP, WEB, Lab, NewLab, version
+from tests.cluster.management import Run, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
@@ -51,10 +49,9 @@ def test_permit_left_unused_by_a_deleted_run_allows_no_removal_after_a_new_commi
     lab.assert_held()
     assert (lab.seen.departures, len(lab.seen.outstanding), version(WEB, 2) in lab.sets(WEB)) == ([], 1, False)
 
-    run = lab.submit("workers")
-    lab.until(run, "the revocation", lambda: not lab.seen.outstanding and "currentSets" not in lab.seen.status)
-    nudge = NUDGE.search(lab.printed(run, r"no MachineSet has the new template.*"))
-    Event().wait(2)  # for admission's cache
-    lab.execute(nudge[0])  # the controller is backing off from the rejected MachineSet
-    lab.until(run, "the MachineSet", lambda: version(WEB, 2) in lab.sets(WEB), 15)
-    finish(lab, run)
+    wait_for(
+        "the MachineSet, after the expiry", lambda: lab.wake_controllers() or version(WEB, 2) in lab.sets(WEB), 60, 5
+    )
+    lab.assert_held()
+    assert (lab.seen.departures, len(lab.seen.outstanding)) == ([], 1)
+    finish(lab, lab.submit("workers"))

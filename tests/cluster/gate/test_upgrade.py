@@ -1,4 +1,4 @@
-"""Test of upgrading capi-rollout while a failing health check holds a rollout.
+"""Tests of upgrading capi-rollout in the middle of a rollout.
 
 The earlier release runs in real pods.
 """
@@ -11,7 +11,9 @@ import pytest
 
 from ci.cluster import network, pods
 from ci.image.build import build
-from tests.cluster.earlier_release import Release, extracted
+from tests.cluster.disturbed import kill_step
+from tests.cluster.earlier_release import WITHOUT_EXPIRY, Release, extracted
+from tests.cluster.gate.faults import permits_unused
 from tests.cluster.gate.lab import CP, WEB, Lab, NewLab
 from tests.cluster.gate.provision import apply_export
 from tests.cluster.gate.storage import CHECKED, set_storage
@@ -34,6 +36,12 @@ def install(lab: Lab, release: Release) -> dict[str, Object]:
     return apply_export(replace(lab.management, image=image.reference), site, with_crd=False)
 
 
+def submit(lab: Lab, release: Release) -> Run:
+    command = "-m", "workflows", "submit", "--site", "rollout.yaml", "--scope", "workers", "-o", "name"
+    name = lab.management.run(*release.python, *command).stdout.strip().split("/")[-1]
+    return Run(lab.management, name, lab.namespace)
+
+
 def upgrade(lab: Lab) -> None:
     shutil.rmtree(lab.site.parent / "overlay/management/pinned")
     apply_export(lab.management, lab.site)
@@ -54,9 +62,7 @@ def test_rollout_blocked_by_a_health_check_can_be_completed_after_this_tool_is_u
     lab = new_lab({CP: 1, WEB: 3}, settings=CHECKED)
     earlier = install(lab, release)
     lab.commit(1, WEB)
-    submit = "-m", "workflows", "submit", "--site", "rollout.yaml", "--scope", "workers", "-o", "name"
-    name = lab.management.run(*release.python, *submit).stdout.strip().split("/")[-1]
-    old_run = Run(lab.management, name, lab.namespace)
+    old_run = submit(lab, release)
     replace_one_and_hold(lab, old_run, 1)
 
     upgrade(lab)  # a running Workflow keeps its template and image
@@ -83,3 +89,31 @@ def test_rollout_blocked_by_a_health_check_can_be_completed_after_this_tool_is_u
     lab.finish(run)
     assert lab.seen.violations() == []
     assert (lab.available(WEB, 1), lab.seen.replacements) == (3, {})
+
+
+def test_permit_that_is_unused_during_the_upgrade_stays_valid_and_gets_an_expiry_from_the_next_run(
+    new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    release = extracted(tmp_path_factory.mktemp("release"), WITHOUT_EXPIRY)
+    lab = new_lab({CP: 1, WEB: 3})
+    install(lab, release)
+    with permits_unused(lab):
+        lab.commit(1, WEB)
+        old_run = submit(lab, release)
+        lab.until(old_run, "a permit", lambda: lab.seen.outstanding)
+        upgrade(lab)
+        lab.plan_births(WEB, [{"node": "not-ready"}])
+    new = lab.until(old_run, "the replacement", lab.faulty)  # the new policy has accepted the earlier permit
+
+    with permits_unused(lab):
+        lab.set_node(new, None)
+        (permit,) = lab.until(old_run, "the next permit", lambda: lab.seen.outstanding)
+        assert "expiresAt" not in permit
+        kill_step(lab.management, old_run.pod("workers"), lab.namespace)
+        lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
+        run = lab.submit("workers")
+        first = lab.until(run, "an expiry", lambda: lab.seen.outstanding[0].get("expiresAt"))
+        renewed = lab.until(run, "a renewal", lambda: (at := lab.seen.outstanding[0]["expiresAt"]) > first and at)
+        assert lab.seen.outstanding == [permit | {"expiresAt": renewed}]
+    lab.finish(run)
+    assert (lab.seen.violations(), lab.available(WEB, 1), len(lab.seen.grants)) == ([], 3, 3)

@@ -75,6 +75,10 @@ def pool_of(body: Object) -> str:
     return labels.get(f"topology.{key}") or labels.get(key) or owner(body).get("name", "")
 
 
+def _unrenewed(permit: Object) -> Object:
+    return {key: value for key, value in permit.items() if key != "expiresAt"}
+
+
 class Verdict:
     """The removals, permits and peak downtime of one cluster, computed by replaying watch events.
 
@@ -117,7 +121,7 @@ class Verdict:
 
     @property
     def outstanding(self) -> list[Object]:
-        """The permits that are neither revoked nor used, and so still allow a removal."""
+        """The permits that are neither revoked nor used, even if they have expired."""
         return [row for row in self.status.get("permits", []) if "revokedAt" not in row and self._is_unused(row)]
 
     @property
@@ -152,8 +156,8 @@ class Verdict:
             self.objects[uid] = new
         if new["kind"] == "RolloutPermit":
             outstanding = self.outstanding
-            known = (old or {}).get("status", {}).get("permits", [])
-            pools = [pool_of(self.objects[row["uid"]]) for row in outstanding if row not in known]
+            known = [_unrenewed(row) for row in (old or {}).get("status", {}).get("permits", [])]
+            pools = [pool_of(self.objects[row["uid"]]) for row in outstanding if _unrenewed(row) not in known]
             records = tuple(self.replacements)
             self.grants += [Grant(pool, event.at, self.down, self.recovered_at, records) for pool in pools]
         elif old and new["kind"] == "MachineSet":
