@@ -1,16 +1,20 @@
 """Inject a scenario's disturbances (faults, commits, Argo commands) when the events that trigger them occur."""
 
 from collections import Counter
-from dataclasses import asdict
+from collections.abc import Callable
 from random import Random
 
 from guards.simulator import faults, lifecycle
 from guards.simulator.records import MachineRecord, Pool
 from tests.driver import Killed
-from tests.replicated.cluster import Stopped, Workflow
-from tests.replicated.model.facts import Interval
-from tests.replicated.recorder import BAD_SPECS, Recorder, stuck_step
+from tests.hooks.argo import AFTER, BEFORE, Call
+from tests.replicated.cluster import Workflow
+from tests.replicated.recorder import Recorder
+from tests.replicated.repository import Repository, flaw_of
 from tests.replicated.scenario import Disturbance
+from tests.replicated.terminal import Terminal
+
+CLUSTER = "--cluster homelab"
 
 
 class Disturber:
@@ -19,57 +23,98 @@ class Disturber:
     Each kind of disturbance is a method that returns a description of what it did, or None if it found no target.
     """
 
-    def __init__(self, recorder: Recorder) -> None:
+    def __init__(self, recorder: Recorder, repository: Repository, terminal: Terminal) -> None:
         self.recorder, self.cluster = recorder, recorder.cluster
-        self.impaired: set[str] = set()
-        """Machines with a temporary fault."""
-        self._founding = {pool.name: pool.template for pool in self.cluster.pools()}
+        self._repository, self._terminal = repository, terminal
+        self.stopped = False
+        """Set when the faults stop: no further disturbance begins."""
+        self.under_way = 0
+        """The number of disturbances that are about to begin or to end."""
+        self.injected: list[str] = []
+        self.last_event = 0.0
+        self._failing: list[str] = []
+        self._broken_hook: str | None = None
+        """The machine whose `afterMachine` hook never succeeds. Empty for the next machine."""
         self._seen: Counter[str] = Counter()
         self._patch = 1
         self.cluster.listeners.append(self._on_anchor)
+        self.cluster.hook_succeeds = self._hook_succeeds
 
     def _on_anchor(self, anchor: str) -> None:
         self._seen[anchor] += 1
-        for disturbance in self.cluster.scenario.disturbances:
+        for disturbance in () if self.stopped else self.cluster.scenario.disturbances:
             if (disturbance.anchor, disturbance.occurrence) == (anchor, self._seen[anchor]):
-                self.cluster.after(disturbance.delay, self._apply, disturbance)
+                self._later(disturbance.delay, lambda each=disturbance: self._apply(each))
 
-    def _apply(self, disturbance: Disturbance) -> None:
-        action = getattr(self, disturbance.kind.replace("-", "_"))
-        self._report(action(Random(disturbance.seed)))
+    def _apply(self, disturbance: Disturbance) -> str | None:
+        description = getattr(self, disturbance.kind.replace("-", "_"))(Random(disturbance.seed))
+        self.injected += [disturbance.kind] if description else []
+        return description
+
+    def _later(self, seconds: float, action: Callable[[], str | None]) -> None:
+        def act() -> None:
+            self.under_way -= 1
+            self._report(action())
+
+        self.under_way += 1
+        self.cluster.after(seconds, act)
 
     def _report(self, description: str | None) -> None:
         if description:
+            self.last_event = self.cluster.seconds
             self.recorder.note(f"disturbance: {description}")
             self.recorder.observe()
 
     # Machines
 
-    def _machine(self, random: Random) -> MachineRecord | None:
-        """Pick a healthy machine, preferably an outdated one."""
-        healthy = [m for m in self.cluster.machines() if m.serving and m.booted and m.name not in self.impaired]
+    def _machine(self, random: Random, suits: Callable[[MachineRecord], bool] = bool) -> MachineRecord | None:
+        """Pick a healthy machine of a gated pool, preferably an outdated one."""
+        known = self.recorder.history.states[-1].machines
+        healthy = [m for m in self.cluster.machines() if m.serving and m.booted and m.name in known]
+        healthy = [
+            m for m in healthy if not (known[m.name].faulted or known[m.name].updating or known[m.name].bad_spec)
+        ]
+        healthy = [m for m in healthy if m.pool.name != self.cluster.scenario.exempt and suits(m)]
         return random.choices(healthy, [1 if m.up_to_date else 3 for m in healthy])[0] if healthy else None
 
-    def _impair(self, machine: MachineRecord, seconds: float, fault: str, restore) -> str:
-        def end() -> None:
-            self.impaired.discard(machine.name)
-            if machine.deleted is None:
-                restore(self.cluster, machine.name)
-                self.cluster.poke(machine.pool)
-                self._report(f"end of {fault} on {machine.name}")
+    def _spares_quorum(self, machine: MachineRecord) -> bool:
+        """Return whether the machine is a worker, or all other etcd members are in service."""
+        state, pool = self.recorder.history.states[-1], machine.pool
+        whole = not state.shortfall(pool.name) and self.cluster.down_now("control-plane") <= 0
+        return pool is not self.cluster.control_plane or whole
 
-        self.impaired.add(machine.name)
-        self.cluster.after(seconds, end)
+    def _spares_data(self, machine: MachineRecord) -> bool:
+        volumes = self.recorder.history.states[-1].volumes
+        elsewhere = all(any(copy.complete and copy.host != machine.name for copy in each) for each in volumes)
+        return elsewhere and self._spares_quorum(machine)
+
+    def _impair(self, machine: MachineRecord, seconds: float, fault: str, restore) -> str:
+        def end() -> str | None:
+            self.recorder.faulted.discard(machine.name)
+            if machine.deleted is not None:
+                return None
+            if not machine.away and machine.boots == boots:  # an in-place update may have rebooted it
+                restore(self.cluster, machine.name)
+            self.cluster.poke(machine.pool)
+            return f"end of {fault} on {machine.name}"
+
+        boots = machine.boots
+        self.recorder.faulted.add(machine.name)
+        self._later(seconds, end)
         return f"{fault} on {machine.name} for {seconds:.0f}s"
+
+    def _delete(self, machine: MachineRecord) -> None:
+        self.recorder.deleted_by_hand.add(machine.name)
+        faults.delete(self.cluster, machine.name)
 
     def pressure(self, random: Random) -> str | None:
         if machine := self._machine(random):
             faults.pressure(self.cluster, machine.name, True)
-            return self._impair(machine, random.uniform(20, 900), "pressure", lambda *at: faults.pressure(*at, False))
+            return self._impair(machine, random.uniform(20, 500), "pressure", lambda *at: faults.pressure(*at, False))
         return None
 
     def reboot(self, random: Random) -> str | None:
-        if machine := self._machine(random):
+        if machine := self._machine(random, self._spares_quorum):
             seconds = random.uniform(10, 0.6 * self.cluster.scenario.settings.repair_after)
             self.cluster.plan(machine.name, reboot=seconds)
             lifecycle.reboot(self.cluster, machine)
@@ -77,10 +122,10 @@ class Disturber:
         return None
 
     def outage(self, random: Random) -> str | None:
-        if machine := self._machine(random):
+        if machine := self._machine(random, self._spares_quorum):
             fault = random.choice((faults.not_ready, faults.not_ready, faults.power_loss))
             fault(self.cluster, machine.name)
-            seconds = self.cluster.scenario.settings.repair_after + random.uniform(60, 400)
+            seconds = self.cluster.scenario.settings.repair_after + random.uniform(60, 200)
             return self._impair(machine, seconds, fault.__name__, faults.recover)
         return None
 
@@ -91,37 +136,87 @@ class Disturber:
         return None
 
     def dead_machine(self, random: Random) -> str | None:
-        if machine := self._machine(random):
+        if machine := self._machine(random, self._spares_quorum):
             fault = random.choice((faults.not_ready, faults.power_loss))
             fault(self.cluster, machine.name)
-            self.recorder.dead.add(machine.name)
+            self.recorder.faulted.add(machine.name)
             return f"permanent {fault.__name__} on {machine.name}"
         return None
 
     def delete(self, random: Random) -> str | None:
-        """Delete a healthy machine manually.
+        if machine := self._machine(random, self._spares_data):
+            self._delete(machine)
+            return f"manual delete of {machine.name}"
+        return None
 
-        As the docs require, spare the control plane while one of its machines is down.
-        """
-        machine, control_plane = self._machine(random), self.cluster.control_plane
-        if machine is None or (machine.pool is control_plane and self.cluster.down_now("control-plane") > 0):
-            return None
-        faults.delete(self.cluster, machine.name)
-        return f"manual delete of {machine.name}"
+    def health_check(self, random: Random) -> str | None:
+        """Let a Node fail, and a MachineHealthCheck delete its Machine. It skips the workers of old MachineSets."""
+        machine = self._machine(random, lambda m: self._spares_data(m) and (m.up_to_date or m.pool.name == "cp"))
+        if machine:
+            faults.not_ready(self.cluster, machine.name)
+            self._remediate(machine, random.uniform(30, 150))
+        return machine and f"{machine.name} fails its MachineHealthCheck"
+
+    def lost_host(self, random: Random) -> str | None:
+        """Let a server die for good. Usually its Machine is then deleted, and the successor finds no host."""
+        if machine := self._machine(random, self._spares_data):
+            faults.power_loss(self.cluster, machine.name)
+            machine.server = ""
+            self.recorder.faulted.add(machine.name)
+            if random.random() < 0.7:
+                self._remediate(machine, random.uniform(60, 150))
+        return machine and f"the host of {machine.name} is lost"
+
+    def failed_wipe(self, random: Random) -> str | None:
+        """Let the server of an outdated machine work until the machine is deleted, and never return."""
+        if machine := self._machine(random, lambda m: not m.up_to_date):
+            self.cluster.once(lambda: machine.deleted is not None, lambda: setattr(machine, "server", ""))
+        return machine and f"the host of {machine.name} will not return"
+
+    def _remediate(self, machine: MachineRecord, seconds: float) -> None:
+        def delete() -> str | None:
+            others = [m for m in self.cluster.machines(machine.pool) if m is not machine]
+            if machine.deleted or (machine.pool.name == "cp" and not all(m.serving for m in others)):
+                return None
+            self._delete(machine)
+            return f"remediation deletes {machine.name}"
+
+        self.recorder.faulted.add(machine.name)
+        self._later(seconds, delete)
 
     def broken_source(self, _: Random) -> str | None:
         self.recorder.source_broken = self.cluster.scenario.copies > 0
         return "the check fails from now on" if self.recorder.source_broken else None
 
+    # Hooks
+
+    def failing_hook(self, random: Random) -> str:
+        self._failing.append(random.choice((BEFORE, AFTER)))
+        return f"the next {self._failing[-1]} hook fails"
+
+    def broken_hook(self, _: Random) -> str:
+        self._broken_hook = self._broken_hook or ""
+        return f"the next machine's {AFTER} hook fails every time"
+
+    def _hook_succeeds(self, call: Call) -> bool:
+        if call.phase in self._failing:
+            self._failing.remove(call.phase)
+            self._report(f"{call.phase} fails once for {call.machine}")
+            return False
+        if call.phase == AFTER and self._broken_hook in ("", call.machine):
+            self._broken_hook = call.machine
+            return False
+        return True
+
     # Commits
 
     def _pool(self, random: Random) -> Pool:
-        pools = self.cluster.pools()
-        return random.choices(pools, [2 if pool.name == "a" else 1 for pool in pools])[0]
+        pools = [pool for pool in self.cluster.pools() if pool.name != self.cluster.scenario.exempt]
+        return random.choices(pools, [3 if pool.name == "a" else 1 for pool in pools])[0]
 
     def config(self, random: Random) -> str:
         pool = self._pool(random)
-        self.cluster.commit(pool.name)
+        self._repository.commit(pool.name)
         return f"configuration commit to {pool.name}"
 
     def version(self, random: Random) -> str:
@@ -138,38 +233,31 @@ class Disturber:
                 self.cluster.change(name, version=f"v1.35.{self._patch}")
             return f"upgrade of {', '.join(pools)} to {version}" if pools else None
 
-        self.cluster.after(2, lambda: self._report(wave(second)))
+        self._later(2, lambda: wave(second))
         return wave(first)
 
     def bad_commit(self, random: Random) -> str:
-        """Commit a bad configuration, and usually revert it some time after its first machine appears."""
+        """Commit a bad configuration, and sometimes revert it unasked, a while after its first machine appears."""
         cluster, pool = self.cluster, self._pool(random)
-        good, bad = pool.template.config, f"{pool.name}-{pool.generation + 1}-{random.choice([*BAD_SPECS])}"
+        self._repository.commit(pool.name, bad=(pool.name, random.choice(cluster.scenario.bad_specs())))
+        bad, delay = pool.template, random.uniform(5, 300)
 
-        def revert() -> None:
-            if pool.template.config == bad:
-                cluster.change(pool.name, config=good)
-                self._report(f"revert of {pool.name} to {good}")
+        def revert() -> str | None:
+            return self._revert(pool) if pool.template == bad else None
 
         def has_machine() -> bool:
-            return any(machine.template.config == bad for machine in cluster.machines(pool))
+            return self.stopped or any(machine.template == bad for machine in cluster.machines(pool))
 
-        if random.random() < 0.8 and not stuck_step(pool.template):
-            delay = random.uniform(5, 900)
-            cluster.once(has_machine, lambda: cluster.after(delay, revert))
-        cluster.change(pool.name, config=bad)
-        return f"bad commit {bad}"
+        if random.random() < 0.5:
+            cluster.once(has_machine, lambda: self.stopped or self._later(delay, revert))
+        return f"commit to {pool.name} with the flaw {flaw_of(bad)}"
 
     def revert(self, random: Random) -> str | None:
-        """Revert a random changed pool to its configuration from before the rollout, without
-        downgrading its version.
-        """
-        changed = [pool for pool in self.cluster.pools() if pool.template.config != self._founding[pool.name].config]
-        if not changed:
-            return None
-        pool = random.choice(changed)
-        self.cluster.change(pool.name, **asdict(self._founding[pool.name]) | {"version": pool.template.version})
-        return f"revert of {pool.name} to its first configuration"
+        return self._revert(self._pool(random))
+
+    def _revert(self, pool: Pool) -> str | None:
+        reverted = self._repository.revert(pool.name)
+        return f"revert of {', '.join(reverted)}" if reverted else None
 
     def scale_up(self, random: Random) -> str | None:
         pool = self._pool(random)
@@ -184,6 +272,7 @@ class Disturber:
             (pool, replicas)
             for pool in pools
             if 0 < (replicas := 3 if pool.name == "cp" else pool.replicas - 1) < pool.replicas
+            and pool.name != scenario.exempt
             and (pool.name not in scenario.storage_pools or pool.replicas - replicas <= spare)
         ]
         return self._scale(*random.choice(options)) if options else None
@@ -193,35 +282,53 @@ class Disturber:
         self.cluster.scale(pool.name, replicas)
         return description
 
+    # Overrides
+
+    def open_machine(self, random: Random) -> str | None:
+        def suits(machine: MachineRecord) -> bool:
+            first = self.recorder.history.states[-1].machines[machine.name].first_in_line
+            return first and not machine.up_to_date and self._spares_data(machine)
+
+        machine = self._machine(random, suits)
+        return machine and self._open(f"--machine {machine.name}", machine.pool, 60)
+
+    def open_pool(self, random: Random) -> str | None:
+        machine = self._machine(random, lambda m: not m.up_to_date and m.pool.name != "cp")
+        return machine and self._open(f"--pool {machine.pool.name}", machine.pool, random.uniform(10, 100))
+
+    def _open(self, target: str, pool: Pool, seconds: float) -> str | None:
+        def close() -> str:
+            return self._terminal.run(f"capi-rollout gate close {CLUSTER}").text
+
+        if self._terminal.run(f"capi-rollout gate open {CLUSTER} {target} --reason urgent").exit:
+            return None
+        self.cluster.nudge(pool.name)
+        self._later(seconds, close)
+        return f"gate open {target}"
+
     # Argo
 
     def _workflow(self) -> Workflow | None:
-        """Return the latest Workflow, or None if it is ending, suspended or stopped."""
-        run = self.cluster.runs[-1]
-        return run if run.exit is None and not run.spec else None
+        """Return the active Workflow, or None if it is ending, suspended or stopped."""
+        run = self.cluster.active_run
+        return run if run and run.exit is None and not run.spec else None
 
     def stop(self, random: Random) -> str | None:
-        def signal() -> None:
-            if self.cluster.pod not in (None, "report") and self.cluster.runs[-1] is run:
-                self.cluster.end_pod(Stopped)
-
         if run := self._workflow():
-            run.set_spec({"shutdown": "Stop"})
-            self.recorder.history.halts.append(Interval(self.cluster.seconds))
-            self.cluster.after(random.uniform(0.2, 3), signal)
-            return f"argo stop {run.name}"
-        return None
+            run.stop_soon(random.uniform(0.2, 3))
+        return run and f"argo stop {run.name}"
 
     def suspend(self, random: Random) -> str | None:
-        def resume() -> None:
-            run.set_spec({})
-            self._report(f"argo resume {run.name}")
+        def resume() -> str | None:
+            if not run.spec.get("suspend"):
+                return None
+            self._terminal.run(f"argo resume -n argo {run.name}")
+            return f"argo resume {run.name}"
 
         if run := self._workflow():
-            seconds = random.uniform(30, 900)
+            seconds = random.choice((40, 100, 300, 800))
             run.set_spec({"suspend": True})
-            self.recorder.history.halts.append(Interval(self.cluster.seconds, self.cluster.seconds + seconds))
-            self.cluster.after(seconds, resume)
+            self._later(seconds, resume)
             return f"argo suspend {run.name} for {seconds:.0f}s"
         return None
 

@@ -1,138 +1,114 @@
-"""Run a scenario as an operator would: submit, approve, and submit again until the rollout ends or stalls."""
+"""Run a scenario: the first commit, the disturbances, the runs and the operator, until the rollout ends or stalls."""
 
-import json
+import traceback
+from collections.abc import Callable
 from contextlib import redirect_stdout
 from io import StringIO
-from random import Random
 
-from guards.shared.check_specs import encode
 from tests.gate.harness import NEW
-from tests.replicated.cluster import SlowCluster, Workflow
+from tests.replicated.cluster import TIMEOUT, SlowCluster, Workflow
 from tests.replicated.disturbances import Disturber
 from tests.replicated.model import facts
 from tests.replicated.model.progress import DAY, GRACE, HOUR
+from tests.replicated.person import Operator
 from tests.replicated.recorder import Recorder
+from tests.replicated.repository import Repository
 from tests.replicated.scenario import Scenario
+from tests.replicated.terminal import Terminal
 
-MAX_RUNS = 15
-MAX_ACTIVITY = 12 * HOUR
+MAX_RUNS = 20
+MAX_ACTIVITY = 6 * HOUR
 """The simulated time after which a cluster that still changes counts as livelocked."""
+LONGEST_BACK_OFF = 17 * 60
 NOT_A_ROLLOUT = ("superseded", "scaling", "bootstrapping")
 """The preflight decisions that succeed without reporting a completed rollout."""
 
+Observer = Callable[["World", str], object]
+"""A function that is called with the name of each event, such as `wait` (a pod has polled and goes to sleep), `grant`,
+`removal` or `run-ended`. It can read the cluster through `world.terminal.run("capi-rollout status ...")`.
+"""
 
-class Operator:
-    def __init__(self, scenario: Scenario) -> None:
+
+class World:
+    def __init__(self, scenario: Scenario, observe: Observer | None = None) -> None:
         self.scenario, self.cluster = scenario, SlowCluster(scenario)
-        self.recorder = Recorder(self.cluster)
-        self.history = self.recorder.history
-        self._disturber = Disturber(self.recorder)
-        self._random = Random(f"operator {scenario.seed}")
-        self._last_action = 0.0
-        self.cluster.horizon = self._horizon
-        self.cluster.listeners.append(self._on_event)
+        self.recorder, self.terminal = Recorder(self.cluster), Terminal(self.cluster)
+        self.history, self._repository = self.recorder.history, Repository(self.cluster)
+        self.history.attended = not scenario.unattended
+        self.disturber = Disturber(self.recorder, self._repository, self.terminal)
+        self.operator = Operator(self.recorder, self._repository, self.terminal, self.disturber)
+        if observe:
+            self.cluster.listeners.append(lambda event: observe(self, event))
 
     def roll_out(self) -> None:
+        cluster, queue = self.cluster, self.terminal.submitted
         self._commit()
-        self.cluster.announce("start")
-        while len(self.history.runs) < MAX_RUNS and self._supervise() and self._await_next_run():
-            pass
-        self.history.ended = self.cluster.seconds
+        cluster.announce("start")
+        cluster.after(self.scenario.reaction, self._look)
+        self._supervise({}, None)
+        while not cluster.over and len(self.history.runs) < MAX_RUNS and not self._is_done():
+            cluster.advance(self.scenario.reaction, lambda: bool(queue))
+            if queue:
+                self._supervise(queue.pop(0), self.operator.submitted_by.pop(0))
 
     def _commit(self) -> None:
         cluster, scenario = self.cluster, self.scenario
         for name in scenario.workers:
             cluster.change(name, deletion_order=scenario.deletion_order)
-        for name in scenario.changed:
-            cluster.change(name, version=NEW) if scenario.upgrade else cluster.commit(name)
+        for name in scenario.changed if scenario.upgrade else ():
+            cluster.change(name, version=NEW)
+        if scenario.bad or not scenario.upgrade:
+            self._repository.commit(*scenario.changed, bad=scenario.bad)
         cluster.back_off() if scenario.back_off else cluster.advance(5)
 
-    def parameters(self) -> dict[str, str]:
-        scenario, settings = self.scenario, self.scenario.settings
-        canary = {"soak": f"{settings.soak}s"} if settings.soak else {}
-        canary |= {scenario.approval: True} if scenario.approval else {}
-        return {
-            "acknowledge": "true" if self.history.runs else "false",
-            "budgetScope": "cluster" if settings.shared_budget else "scope",
-            "canary": json.dumps({"": canary}) if canary else "",
-            "checks": encode([self.cluster.check] if scenario.copies else []),
-            "controlPlaneTimeout": "45m",
-            "workersTimeout": "60m",
-            "pollInterval": f"{settings.poll_interval}s",
-            "repairAfter": f"{settings.repair_after:.0f}s",
-        }
+    def _look(self) -> None:
+        """Let the operator look, and end the simulation once nothing more can happen."""
+        cluster, operator = self.cluster, self.operator
+        run = cluster.active_run
+        if self.history.attended and (run is None or (run.exit is None and not run.stopping)) and not self._is_done():
+            operator.look()
+        if self.history.attended:
+            longest = TIMEOUT + LONGEST_BACK_OFF + GRACE if run else operator.patience
+            cluster.over = operator.idle > longest or cluster.seconds > MAX_ACTIVITY
+        else:
+            cluster.over = operator.idle > DAY + HOUR + 2 * GRACE
+        cluster.over |= not self.history.states[-1].quorum
+        cluster.after(self.scenario.reaction, self._look)
 
-    def _on_event(self, event: str) -> None:
-        if event == "pod-started":
-            self._last_action = self.cluster.seconds
-
-    def _horizon(self) -> float:
-        """Return the simulated time at which the simulation is abandoned if the cluster does not change until then."""
-        last_change = min(max(self.history.states[-1].at, self._last_action), MAX_ACTIVITY)
-        return last_change + HOUR + 2 * GRACE + (DAY if self.scenario.watch_for_a_day else 0)
-
-    def _wait(self, seconds: float, until=lambda: False) -> None:
-        self.cluster.advance(max(min(seconds, self._horizon() - self.cluster.seconds), 0), until)
-
-    def _supervise(self) -> bool:
-        """Submit a run and answer its approval requests. Return whether it ended."""
+    def _supervise(self, given: dict[str, str], action: facts.Action | None) -> None:
         cluster = self.cluster
-        for halt in self.history.halts:
-            halt.end = min(halt.end, cluster.seconds)
-        workflow = Workflow(cluster, **self.parameters())
-        run = facts.Run(workflow.name, cluster.seconds)
+        workflow = Workflow(cluster, given)
+        run = facts.Run(workflow.name, cluster.seconds, action=action)
         self.history.runs.append(run)
         workflow.execute()
-        while workflow.suspension:
-            self._wait(self.scenario.approve_after, lambda: workflow.stopped)
-            if workflow.stopped:
-                workflow.finish_stop()
-            elif cluster.seconds >= self._horizon() - 1:
-                run.outcome = "approval"
-                return False
-            else:
-                self._wait(HOUR, lambda: not workflow.spec.get("suspend"))
-                self.recorder.note(f"the operator approves {run.name}")
-                cluster.announce("approval")
-                workflow.resume()
         if workflow.exit is None:
-            return False
+            run.outcome = "approval" if workflow.approval else "running"
+            return
         run.outcome, run.message = _outcome(workflow), workflow.sentence
         run.ended = cluster.seconds if run.outcome == "stopped" else workflow.steps[-1][2]
-        return True
-
-    def _await_next_run(self) -> bool:
-        """Wait as a person does before submitting again. Return False if another run would be pointless."""
-        runs, states = self.history.runs, self.history.states
-        if self._is_done():
-            return False
-        self._wait(self._random.choice((5, 30, 200)))
-        repeated = len(runs) > 1 and runs[-2].outcome in ("failed", "refused") and runs[-1].outcome == "refused"
-        if self.scenario.patient or repeated:
-            self._wait(HOUR, lambda: not self._disturber.impaired)
-        if repeated:
-            self._wait(300)
-        if len(runs) > 1 and runs[-1].outcome != "stopped" and states[-1].at < runs[-1].started:
-            count = len(states)
-            self._wait(HOUR, lambda: len(states) > count)
-            if len(states) == count:
-                return False
-        return not self._is_done()
+        cluster.announce("run-ended")
 
     def _is_done(self) -> bool:
-        return self.history.runs[-1].outcome in ("completed", "skipped") and self.history.states[-1].converged
+        ended = self.history.runs[-1].outcome in ("completed", "skipped") and not self.terminal.submitted
+        return ended and self.history.states[-1].converged and not self.operator.finish_scaling()
 
 
 def _outcome(workflow: Workflow) -> str:
-    if workflow.exit and workflow.stopped:
+    if workflow.exit and workflow.stopping:
         return "stopped"
     if workflow.exit:
         return "refused" if len(workflow.steps) == 1 else "failed"
-    return "skipped" if str(workflow.steps[-1][1].decision) in NOT_A_ROLLOUT else "completed"
+    partial = workflow.parameters.scope != "all"
+    return "skipped" if partial or str(workflow.steps[-1][1].decision) in NOT_A_ROLLOUT else "completed"
 
 
-def simulate(scenario: Scenario) -> Operator:
-    operator = Operator(scenario)
+def simulate(scenario: Scenario, observe: Observer | None = None) -> World:
+    """Run the scenario. An exception ends it, and the model reports it as a violation."""
+    world = World(scenario, observe)
     with redirect_stdout(StringIO()):
-        operator.roll_out()
-    return operator
+        try:
+            world.roll_out()
+        except Exception as error:
+            world.history.crash = f"{error!r}\n{traceback.format_exc(limit=-4)}"
+    world.recorder.finish()
+    return world

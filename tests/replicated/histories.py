@@ -19,7 +19,10 @@ class Script:
         machines |= {f"w-{n}": Machine(f"w-{n}", "w", "old") for n in (1, 2, 3)}
         pools = {"cp": Pool("cp", 3, control_plane=True), "w": Pool("w", 3, spec="A")}
         volumes = (tuple(Copy(f"w-{n + 1}") for n in range(copies)),)
-        self.history = History(Settings(source_lag=LAG, **settings), [State(0, machines, pools, volumes)])
+        self.history = History(
+            Settings(source_lag=LAG, stable_for=STABLE, **settings), [State(0, machines, pools, volumes)]
+        )
+        self.history.attended = False
         self.history.runs.append(Run("run-1", 0))
         self.wait(STABLE)
 
@@ -88,4 +91,4 @@ class Script:
 
     def unsafe(self) -> set[str]:
         """Return the kinds of violation found, ignoring those that only mean that the rollout has not finished."""
-        return self.kinds() - {"unfinished", "silent"}
+        return self.kinds() - {"unfinished", "silent", "silent-deadlock"}

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from tests.replicated.model.facts import Copy
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _Replica:
     host: str | None
     lost_with: str | None = None
@@ -47,6 +47,22 @@ class Storage:
                     replica.host, replica.lost_with, replica.remaining = None, replica.host, self._rebuild
                     replica.lost_at, replica.peers = now, frozenset(hosts)
         return min((self._plan(volume, now, hosts) for volume in self._volumes), default=math.inf)
+
+    def repair(self, hosts: dict[str, bool], slots: int) -> bool:
+        """Do what only a person can, and return whether that changed anything.
+
+        Restore each lost volume from its backup, and keep no more copies than the pools have `slots`.
+        """
+        changed, target = False, next((name for name, serving in hosts.items() if serving), None)
+        for volume in self._volumes:
+            missing = sorted((each for each in volume if each.lost_with), key=lambda each: each.host != target)
+            if target and len(missing) == len(volume):
+                volume[volume.index(missing.pop(0))] = _Replica(target)
+                changed = True
+            while missing and len(volume) > max(slots, 1):
+                volume.remove(missing.pop())
+                changed = True
+        return changed
 
     @staticmethod
     def _progress(replica: _Replica, elapsed: float) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.replicated.histories import Script
-from tests.replicated.model.facts import Notice
+from tests.replicated.model.facts import Interval, Notice
 from tests.replicated.model.progress import DAY, HOUR
 
 
@@ -16,7 +16,7 @@ def test_safety_model_imports_nothing_outside_its_own_package_except_the_standar
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
     imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
     foreign = {name for name in imported if not name.startswith("tests.replicated.model")}
-    assert foreign == {"collections.abc", "dataclasses", "itertools", "math"}
+    assert foreign == {"collections.abc", "dataclasses", "itertools", "math", "re"}
 
 
 def test_safety_model_reports_no_violation_for_a_correct_rollout() -> None:
@@ -51,7 +51,7 @@ def test_safety_checker_flags_a_failed_run_unless_a_new_commit_or_a_budget_viola
     cause: str | None,
 ) -> None:
     script = Script()
-    script.fail("w-1")
+    script.machine("w-3", available=False, first_in_line=True)
     if cause == "commit":
         script.pool("w", spec="B")
     if cause == "budget":
@@ -62,7 +62,7 @@ def test_safety_checker_flags_a_failed_run_unless_a_new_commit_or_a_budget_viola
 
 def test_safety_checker_flags_a_stalled_rollout_of_a_healthy_cluster_even_if_an_alert_was_sent() -> None:
     script = Script()
-    script.history.notices.append(Notice(script.now, urgent=True))
+    script.history.notices.append(Notice(script.now, urgent=True, text="[deadlock]"))
     script.wait(2 * HOUR)
     assert script.kinds() == {"unfinished"}
 
@@ -70,7 +70,7 @@ def test_safety_checker_flags_a_stalled_rollout_of_a_healthy_cluster_even_if_an_
 def test_safety_checker_flags_a_broken_machine_that_is_still_not_replaced_two_hours_after_a_revert() -> None:
     script = Script()
     script.permit("w-1")
-    script.create("w-4", had_node=True, bad_spec=True, outdated=True)
+    script.create("w-4", had_node=True, bad_spec=True, outdated=True, first_in_line=True)
     script.wait(2 * HOUR)
     assert script.kinds() == {"unfinished"}
 
@@ -109,6 +109,7 @@ def test_safety_checker_does_not_flag_a_rollout_as_stalled_after_the_run_has_fai
 def test_safety_checker_flags_a_run_that_waits_hours_for_approval_without_notifying_anyone(asked: bool) -> None:
     script = Script()
     script.history.runs[-1].outcome = "approval"
+    script.history.pending.append(Interval(script.now))
     script.history.notices.append(Notice(script.now, asks_approval=asked))
     script.wait(2 * HOUR)
     assert script.kinds() == (set() if asked else {"silent"})

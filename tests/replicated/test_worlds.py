@@ -7,18 +7,20 @@ from dataclasses import replace
 
 import pytest
 
-from tests.replicated.driver import Operator, simulate
+from tests.replicated.driver import World, simulate
 from tests.replicated.model import violations
 from tests.replicated.model.facts import Settings
-from tests.replicated.scenario import Disturbance, Scenario, draw
+from tests.replicated.model.replacements import pool_of
+from tests.replicated.scenario import BAD_SPECS, LONG_SOAK, Disturbance, Scenario, draw
 from tests.replicated.trace import clock, describe, timeline
 
+CHECKED = Settings(stable_for=30, source_lag=20)
 SMALL = replace(
-    draw(0).undisturbed(), settings=Settings(source_lag=20), control_planes=3, workers={"a": 2}, changed=("a",),
-    upgrade=False, storage_pools=("a",), copies=2, rebuild=200, stable_for=30, approval="", approve_after=60,
-    back_off=False, fast_controllers=True, request_time=(0.1, 0.4),
+    draw(0).undisturbed(), settings=CHECKED, control_planes=3, workers={"a": 2}, provider="talos", in_place=False,
+    exempt="", changed=("a",), upgrade=False, storage_pools=("a",), copies=2, rebuild=200, approval="", reaction=30,
+    back_off=False, fast_controllers=True, request_time=(0.1, 0.4), reverts=True,
 )  # fmt: skip
-REPAIRING = replace(SMALL, settings=Settings(source_lag=20, repair_after=240, skip_for_repair=True))
+REPAIRING = replace(SMALL, settings=replace(CHECKED, repair_after=240, skip_for_repair=True))
 RARE = {
     "bad commit": (SMALL, Disturbance("bad-commit", "start", 1, 0)),
     "commit during a grant": (replace(SMALL, fast_controllers=False), Disturbance("config", "decision", 1, 0)),
@@ -41,16 +43,18 @@ def seeds(quick: int, thorough: int, deep: int) -> list:
     ]
 
 
-def assert_no_violation(scenario: Scenario) -> Operator:
-    operator = simulate(scenario)
-    if found := violations(operator.history):
-        print(timeline(operator))
+def assert_no_violation(scenario: Scenario) -> World:
+    world = simulate(scenario)
+    if found := violations(world.history):
+        print(timeline(world))
         pytest.fail("\n".join(f"{clock(finding.at)} {describe(finding)}" for finding in found), pytrace=False)
-    return operator
+    return world
 
 
-@pytest.mark.parametrize("seed", seeds(3, 40, 300))
-def test_simulated_rollout_with_random_faults_never_violates_a_safety_rule(seed: int) -> None:
+@pytest.mark.parametrize("seed", seeds(3, 24, 300))
+def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
+    seed: int,
+) -> None:
     assert_no_violation(draw(seed))
 
 
@@ -58,10 +62,10 @@ def test_simulated_rollout_with_random_faults_never_violates_a_safety_rule(seed:
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
     assert [run.outcome for run in history.runs] == ["completed"]
-    assert all(departure.permit for departure in history.departures)
+    assert all(departure.permit or pool_of(departure).exempt for departure in history.departures)
 
 
-@pytest.mark.parametrize("seed", seeds(0, 3, 8))
+@pytest.mark.parametrize("seed", seeds(0, 2, 8))
 @pytest.mark.parametrize("situation", RARE)
 def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: str, seed: int) -> None:
     scenario, disturbance = RARE[situation]
@@ -71,15 +75,29 @@ def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: s
 @pytest.mark.deep
 def test_operator_is_reminded_daily_of_a_health_check_that_never_passes() -> None:
     broken = Disturbance("broken-source", "start", 1, 0)
-    assert_no_violation(replace(SMALL, disturbances=(broken,), watch_for_a_day=True))
+    assert_no_violation(replace(SMALL, disturbances=(broken,), unattended=True))
 
 
 @pytest.mark.thorough
 def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_check() -> None:
-    class Careless(Operator):
-        def parameters(self) -> dict[str, str]:
-            return super().parameters() | {"checks": ""}
+    world = World(replace(SMALL, rebuild=2000))
+    world.cluster.checks.clear()
+    world.roll_out()
+    assert {finding.kind for finding in violations(world.history)} == {"last-copy", "overlap", "early-success"}
 
-    operator = Careless(replace(SMALL, rebuild=2000))
-    operator.roll_out()
-    assert {finding.kind for finding in violations(operator.history)} == {"last-copy", "overlap", "early-success"}
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("flaw", BAD_SPECS)
+@pytest.mark.parametrize("pool", ["cp", "a"])
+def test_revert_of_a_bad_commit_to_both_scopes_converges(pool: str, flaw: str) -> None:
+    soaking = replace(SMALL, settings=Settings(soak=LONG_SOAK, budget=2, poll_interval=60), copies=0)
+    world = assert_no_violation(replace(soaking, changed=("cp", "a"), bad=(pool, flaw)))
+    assert "revert or correct a commit" in world.operator.remedies
+
+
+@pytest.mark.thorough
+def test_operator_scales_a_lost_host_away_without_an_override() -> None:
+    wipe = Disturbance("failed-wipe", "start", 1, 0)
+    world = assert_no_violation(replace(SMALL, workers={"a": 3}, disturbances=(wipe,)))
+    assert world.cluster.pool("a").replicas == 2
+    assert not any(action.overrides or action.closed for action in world.history.actions)

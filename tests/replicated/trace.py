@@ -4,11 +4,10 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
-from tests.replicated.driver import Operator
+from tests.replicated.driver import World
 from tests.replicated.model import judge
 from tests.replicated.model.facts import Finding, Machine, State
 
-LOG_LINE = re.compile(r"(\d\d):(\d\d):(\d\d) +(.*)")
 CITES_A_RULE = re.compile(r"\[[\w-]+\]")
 
 
@@ -22,31 +21,26 @@ def describe(finding: Finding) -> str:
     return f"VIOLATION {finding.kind}: {finding.text}"
 
 
-def timeline(operator: Operator, *, full_log: bool = False) -> str:
+def timeline(world: World, *, full_log: bool = False) -> str:
     """Return one timeline of the simulation's events, the safety model's findings and the runs' log lines.
 
     Without `full_log`, only log lines that cite a rule ID are included.
     """
-    history = operator.history
-    lines = [*operator.recorder.notes, *_logs(operator, full_log)]
+    history = world.history
+    lines = [(each.at, f"    log: {each.text}") for each in history.log if full_log or CITES_A_RULE.search(each.text)]
+    lines += world.recorder.notes
+    for call in history.hook_calls:
+        lines.append((call.started, f"HOOK {call.phase} {call.machine} {'succeeds' if call.ok else 'fails'}"))
     lines += [(run.started, f"{run.name} is submitted") for run in history.runs]
     lines += [(run.ended, f"{run.name} {run.outcome}: {run.message}") for run in history.runs if run.ended]
     lines += [(grant.at, f"GRANT for {', '.join(grant.machines) or 'no machine'}") for grant in history.grants]
     for each in history.departures:
-        lines.append((each.at, f"REMOVAL of {', '.join(each.machines)} {'with' if each.permit else 'without'} permit"))
+        what = f"{'UPDATE' if each.in_place else 'REMOVAL'} of {', '.join(each.machines)}"
+        lines.append((each.at, f"{what} {'with' if each.permit else 'without'} permit"))
     lines += [(new.at, change) for old, new in pairwise(history.states) for change in _changes(old, new)]
     lines += [(finding.at, describe(finding)) for finding in judge(history)]
-    return "\n".join(f"{clock(at)} {text}" for at, text in sorted(lines, key=lambda line: line[0]))
-
-
-def _logs(operator: Operator, full: bool) -> Iterator[tuple[float, str]]:
-    """Yield the runs' log lines with their simulated time, derived from each line's time of day in whole seconds."""
-    at = 0
-    for workflow in operator.cluster.runs:
-        for match in filter(None, map(LOG_LINE.match, workflow.log.splitlines())):
-            at += (int(match[1]) * 3600 + int(match[2]) * 60 + int(match[3]) - at) % 86_400
-            if full or CITES_A_RULE.search(match[4]):
-                yield at, f"    log: {match[4]}"
+    lines.sort(key=lambda line: line[0])
+    return "\n".join(f"{clock(at)} {text}".replace("\n", f"\n{'| ':>17}") for at, text in lines)
 
 
 def _changes(old: State, new: State) -> Iterator[str]:

@@ -1,15 +1,19 @@
 """An independent safety model that evaluates the recorded history of one cluster. It imports nothing from `guards`."""
 
 from tests.replicated.model.facts import Finding, History
+from tests.replicated.model.hooks import judge_hooks
+from tests.replicated.model.losses import judge_losses
 from tests.replicated.model.progress import judge_progress
 from tests.replicated.model.replacements import replacements_of
 from tests.replicated.model.safety import judge_safety
+from tests.replicated.model.way_out import judge_way_out
 
 
 def judge(history: History) -> list[Finding]:
     """Return the safety and progress findings for a cluster history in time order, including the tolerated ones."""
     replacements = replacements_of(history)
     findings = [*judge_safety(history, replacements), *judge_progress(history, replacements)]
+    findings += [*judge_way_out(history, replacements), *judge_hooks(history), *judge_losses(history, replacements)]
     return sorted(findings, key=lambda finding: finding.at)
 
 

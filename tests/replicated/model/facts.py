@@ -18,12 +18,24 @@ class Settings:
     soak: float = 0
     repair_after: float = 600
     skip_for_repair: bool = False
+    budget: int = 1
     shared_budget: bool = False
+    stable_for: float = 0
+    """The `stableFor` of the storage check. 0 if there is no check."""
+    hooks: bool = False
+    """Whether each machine has a `beforeMachine` and an `afterMachine` hook."""
+    closed: tuple[float, float] | None = None
+    """The start and end of the time between two maintenance windows."""
     poll_interval: float = 30
     source_lag: float = 0
     """The seconds until a change in the storage's health shows in the result of the health check."""
     admission_lag: float = 0
     """How long the admission policy takes to see a write to the RolloutPermit."""
+
+    @property
+    def guarded(self) -> bool:
+        """Whether an open replacement holds every pool of both scopes."""
+        return bool(self.soak or self.stable_for or self.hooks)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +60,11 @@ class Machine:
     not_ready_since: float | None = None
     """When the API stopped reporting the machine's Node as Ready. None while it is Ready."""
     bad_spec: bool = False
-    """Whether the machine's spec never yields a Ready Node."""
-    dead: bool = False
-    """Whether the machine is permanently down."""
+    """Whether the machine's spec never yields a machine that stays available."""
+    faulted: bool = False
+    """Whether the machine suffers from an injected fault, as opposed to its spec."""
+    updating: bool = False
+    """Whether an in-place update has begun, and the machine has not returned from its reboot."""
     watched: bool = True
     """Whether a pod of a run was running when the machine's Node registered."""
 
@@ -68,6 +82,9 @@ class Pool:
     False for workers while a control-plane upgrade is pending.
     """
     deleting: int = 0
+    exempt: bool = False
+    lacks_host: bool = False
+    """Whether a machine of the pool waits for a host that will never be free."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +112,7 @@ class State:
     volumes: tuple[tuple[Copy, ...], ...] = ()
     source_broken: bool = False
     """Whether the check fails permanently, regardless of the storage's health."""
+    quorum: bool = True
 
     def members(self, pool: str) -> list[Machine]:
         return [machine for machine in self.machines.values() if machine.pool == pool]
@@ -111,9 +129,13 @@ class State:
         return all(self.serves(copy) for volume in self.volumes for copy in volume)
 
     @property
+    def check_passes(self) -> bool:
+        return self.storage_healthy and not self.source_broken
+
+    @property
     def converged(self) -> bool:
         complete = all(len(self.members(name)) == pool.replicas for name, pool in self.pools.items())
-        return complete and not any(machine.outdated for machine in self.machines.values())
+        return complete and all(machine.available and not machine.outdated for machine in self.machines.values())
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,13 +150,46 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Departure:
-    """The machines of one pool that are deleted in one write."""
+    """The machines of one pool that are deleted in one write, or the machine that is updated in place."""
 
     at: float
     before: State
     machines: tuple[str, ...]
     permit: Grant | None = None
     """The permit that the deletion used. None for a manual delete, and for a scale-down that needs no permit."""
+    in_place: bool = False
+    action: "Action | None" = None
+    """The printed command that caused the deletion."""
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """A printed command that the operator typed."""
+
+    at: float
+    before: State
+    command: str
+    message: str
+    """The text in which the operator read the command."""
+    error: str = ""
+    """The command's output if it failed."""
+    overrides: tuple[str, ...] = ()
+    """The machines that the command removes, or lets go, without a permit."""
+    dropped_hooks: tuple[str, ...] = ()
+    """The machines whose pending `afterMachine` hooks the command discarded."""
+    closed: tuple[tuple[str, str], ...] = ()
+    """The departed machine and the successor of each replacement record that the command removed."""
+
+
+@dataclass(slots=True)
+class HookCall:
+    phase: str
+    machine: str
+    started: float
+    ended: float = float("inf")
+    ok: bool = False
+    too_early: bool = False
+    """Whether the machine still existed, or its in-place update had not finished, when the hook started."""
 
 
 @dataclass(slots=True)
@@ -153,13 +208,18 @@ class Run:
     first preflight), failed or stopped.
     """
     message: str = ""
+    action: Action | None = None
+    """The printed command that submitted the run."""
 
 
 @dataclass(frozen=True, slots=True)
 class Notice:
+    """A notification, or a line of a run's log."""
+
     at: float
     urgent: bool = False
     asks_approval: bool = False
+    text: str = ""
 
 
 @dataclass(slots=True)
@@ -170,11 +230,20 @@ class History:
     departures: list[Departure] = field(default_factory=list)
     runs: list[Run] = field(default_factory=list)
     notices: list[Notice] = field(default_factory=list)
+    log: list[Notice] = field(default_factory=list)
+    actions: list[Action] = field(default_factory=list)
+    hook_calls: list[HookCall] = field(default_factory=list)
+    pending: list[Interval] = field(default_factory=list)
+    """The intervals in which a permit was usable, an override was open or an approval was requested."""
     halts: list[Interval] = field(default_factory=list)
     """The intervals from Argo's Suspend to Resume, or from `argo stop` to the next run."""
     pod_gaps: list[Interval] = field(default_factory=list)
     """The intervals from the loss of a pod to the start of the next."""
     ended: float = 0
+    attended: bool = True
+    """Whether an operator follows the output."""
+    crash: str = ""
+    """The exception that ended the simulation."""
 
     def between(self, start: float, end: float) -> list[State]:
         """Return the states that were current at some time in this range."""

@@ -6,7 +6,7 @@ A replacement ends here at the earliest time that the model allows, so a gate th
 import math
 from dataclasses import dataclass, field
 
-from tests.replicated.model.facts import ROUNDING, Departure, History, State
+from tests.replicated.model.facts import ROUNDING, Departure, History, Pool, State
 
 
 @dataclass(slots=True)
@@ -38,9 +38,9 @@ class Replacement:
 def replacements_of(history: History) -> list[Replacement]:
     found: list[Replacement] = []
     proven: set[str] = set()  # machines that have been available
-    departures = list(history.departures)
+    departures = [each for each in history.departures if not pool_of(each).exempt]
     for state in history.states:
-        while departures and departures[0].machines[0] not in state.machines and departures[0].at <= state.at:
+        while departures and _has_happened(departures[0], state):
             _open(departures.pop(0), found, proven)
         proven |= {name for name, machine in state.machines.items() if machine.available}
         for replacement in found:
@@ -49,7 +49,21 @@ def replacements_of(history: History) -> list[Replacement]:
             if replacement.filled <= state.at < replacement.rebuilt and state.storage_healthy:
                 replacement.rebuilt = state.at
                 replacement.closed = min(replacement.closed, max(state.at, _soaked(replacement, history)))
+    for action in history.actions:
+        names = {name for record in action.closed for name in record}
+        for replacement in found:
+            if replacement.is_open(action.at) and names & {replacement.machine, *replacement.candidates}:
+                replacement.closed = action.at
     return found
+
+
+def pool_of(departure: Departure) -> Pool:
+    return departure.before.pools[departure.before.machines[departure.machines[0]].pool]
+
+
+def _has_happened(departure: Departure, state: State) -> bool:
+    machine = state.machines.get(departure.machines[0])
+    return departure.at <= state.at and (machine is None or (departure.in_place and machine.updating))
 
 
 def _open(departure: Departure, found: list[Replacement], proven: set[str]) -> None:
@@ -60,15 +74,21 @@ def _open(departure: Departure, found: list[Replacement], proven: set[str]) -> N
     """
     for name in departure.machines:
         for earlier in found:
-            if earlier.successor == name:
+            if earlier.successor == name or (earlier.departure.in_place and earlier.machine == name):
                 earlier.closed = min(earlier.closed, departure.at)
         if name in proven:
             found.append(Replacement(name, departure.before.machines[name].pool, departure))
 
 
 def _fill(replacement: Replacement, found: list[Replacement], state: State, proven: set[str]) -> None:
+    if replacement.departure.in_place:
+        replacement.candidates = {replacement.machine}
+        if (updated := state.machines.get(replacement.machine)) is None or updated.available:
+            replacement.successor, replacement.filled = updated and updated.name, state.at
+        return
     members = state.members(replacement.pool)
     replacement.candidates |= {machine.name for machine in members if machine.created >= replacement.departure.at}
+    found = [other for other in found if not other.departure.in_place]
     taken = {other.successor for other in found}
     arrived = [machine.name for machine in members if machine.name in (replacement.candidates & proven) - taken]
     empty_slots = state.pools[replacement.pool].replicas - sum(machine.name in proven for machine in members)

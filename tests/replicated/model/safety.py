@@ -6,7 +6,9 @@
 | during-rebuild | a complete copy while another copy of that volume is missing or being rebuilt |
 | failing-check | any other machine while the check fails |
 | several-at-once | two hosts of one volume in one write |
-| overlap | a machine while another replacement is open (rule 2) |
+| overlap | a machine while as many replacements are open as the budget allows (rule 2) |
+| etcd-overlap | a control-plane machine while as many of its replacements are open as etcd tolerates |
+| outside-window | a machine that is not broken while no maintenance window is open |
 | no-successor | a machine whose successor cannot be created (rule 6) |
 | other-spec | a worker for a spec that was committed while the permit was in effect (rule 7) |
 | spec-race | a worker for a spec that was committed after the run's last read, before the permit took effect (rule 7) |
@@ -20,6 +22,7 @@ from tests.replicated.model.exceptions import SKIP_FOR_REPAIR, exception_for, is
 from tests.replicated.model.facts import (
     CHECK_INTERVAL,
     EVIDENCE_AGE,
+    ROUNDING,
     Copy,
     Departure,
     Finding,
@@ -28,11 +31,12 @@ from tests.replicated.model.facts import (
     Machine,
     State,
 )
-from tests.replicated.model.replacements import Replacement
+from tests.replicated.model.replacements import Replacement, pool_of
 
 TOO_RECENT = "too recent to be known"
 ORDER_CHANGED = "the deletion order had just changed"
 BROKEN_MEMBER = "rule 5: a worker's record does not hold a broken control-plane member"
+COSTS_NOTHING = "without a soak, check or hook, removing an unavailable or surplus machine costs no budget"
 WAITS_FOR_VERSION = "rule 6: the worker's slot waits for the control-plane version"
 
 
@@ -59,7 +63,7 @@ def _revocation_cutoff(history: History, at: float) -> float:
 
 
 def _spec_findings(history: History, departure: Departure, permit: Grant) -> Iterator[Finding]:
-    pool = departure.before.pools[departure.before.machines[departure.machines[0]].pool]
+    pool = pool_of(departure)
     if not pool.control_plane and pool.spec != permit.spec:
         in_effect = min(permit.at + history.settings.admission_lag, departure.at)
         raced = history.between(in_effect, in_effect)[-1].pools[pool.name].spec == pool.spec
@@ -82,9 +86,11 @@ class Review:
     def findings(self) -> Iterator[Finding]:
         """Yield at most one finding per machine and safety rule, preferring a violation to a tolerated finding."""
         action = "grant for" if isinstance(self.event, Grant) else "removal of"
+        rules = [self._storage, self._together, self._overlap, self._etcd_overlap]
+        rules += [self._successor, self._window, self._halt]
         for name in self.event.machines:
             machine = self.event.before.machines[name]
-            for rule in (self._storage, self._together, self._overlap, self._successor, self._halt):
+            for rule in rules:
                 if found := min(rule(machine), key=lambda each: bool(each[2]), default=None):
                     yield Finding(self.event.at, found[0], f"{action} {name}: {found[1]}", found[2])
 
@@ -109,19 +115,60 @@ class Review:
                 yield "several-at-once", f"volume {number} loses {len(hosts)} of {len(volume)} copies", ""
 
     def _overlap(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
-        at, pools = self.event.at, self.event.before.pools
+        settings, pools = self.history.settings, self.event.before.pools
+        scope = pools[machine.pool].control_plane
+        everywhere = settings.guarded or settings.shared_budget
+        others = [each for each in self._others(machine) if everywhere or pools[each.pool].control_plane == scope]
         exception = self._exception(machine)
+        exception = "" if exception.endswith(SKIP_FOR_REPAIR) else exception
+        spare = (
+            not seen.available or len(state.members(seen.pool)) > state.pools[seen.pool].replicas
+            for seen, state in self._recent(machine)
+        )
+        if not settings.guarded and any(spare):
+            exception = exception or COSTS_NOTHING
+        excuses = [exception or self._unless_held_by(each, machine) for each in others]
+        yield from self._beyond(settings.budget, "overlap", others, excuses)
+
+    def _etcd_overlap(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        pool = self.event.before.pools[machine.pool]
+        if pool.control_plane:
+            others = [each for each in self._others(machine) if each.pool == pool.name]
+            members = max(pool.replicas, len(self.event.before.members(pool.name)))
+            excuses = [self._unless_seen(each.departure) for each in others]
+            yield from self._beyond(max((members - 1) // 2, 1), "etcd-overlap", others, excuses)
+
+    def _beyond(
+        self, limit: int, kind: str, others: list[Replacement], excuses: list[str]
+    ) -> Iterator[tuple[str, str, str]]:
+        if len(others) >= limit:
+            text = "; ".join(each.describe(self.event.at) for each in others)
+            yield kind, text, "" if excuses.count("") >= limit else max(excuses)
+
+    def _others(self, machine: Machine) -> Iterator[Replacement]:
+        """Yield the open replacements that the removal of this machine would not continue."""
+        at = self.event.at
         for other in self.replacements:
             own = machine.name == other.successor or (machine.name in other.candidates and at < other.filled)
-            if own or other.machine in self.event.before.machines or not other.is_open(at):
-                continue
-            excuse = "" if exception.endswith(SKIP_FOR_REPAIR) else exception
-            if pools[machine.pool].control_plane and not pools[other.pool].control_plane:
-                if any(is_broken(seen, at, self.history) for seen, _ in self._recent(machine)):
-                    excuse = BROKEN_MEMBER
-                elif any(not state.pools[other.pool].can_create for state in self._recent_states()):
-                    excuse = WAITS_FOR_VERSION
-            yield "overlap", other.describe(at), excuse or self._unless_seen(other.departure)
+            later = other.machine in self.event.before.machines and not other.departure.in_place
+            if not (own or later or other.departure is self.event) and other.is_open(at):
+                yield other
+
+    def _unless_held_by(self, other: Replacement, machine: Machine) -> str:
+        pools = self.event.before.pools
+        if pools[machine.pool].control_plane and not pools[other.pool].control_plane:
+            if any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine)):
+                return BROKEN_MEMBER
+            if any(not state.pools[other.pool].can_create for state in self._recent_states()):
+                return WAITS_FOR_VERSION
+        return self._unless_seen(other.departure)
+
+    def _window(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        start, end = self.history.settings.closed or (0, 0)
+        if start <= self.event.at < end - ROUNDING:
+            broken = any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine))
+            excuse = "rule 5: a broken machine" if broken else self._exception(machine)
+            yield "outside-window", "no window is open", excuse
 
     def _successor(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
         def is_stranded(state: State) -> bool:
@@ -159,12 +206,18 @@ class Review:
     def _unless_known(self, copy: Copy) -> str:
         """Return `TOO_RECENT` if the run could not yet have noticed that this volume copy is lost or offline, else "".
 
-        Only the health check is certain to reveal an outage. A deletion is visible in the API at once.
+        Only the health check is certain to reveal an outage. A deletion is visible in the API at once, and holds
+        the next machine if it uses up the budget.
         """
-        if not copy.complete:
-            return self._unless_seen(next(each for each in self.history.departures if copy.lost_with in each.machines))
-        down_since = self.event.before.machines[copy.host].down_since
-        return TOO_RECENT if down_since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
+        if copy.complete:
+            since = self.event.before.machines[copy.host].down_since
+        else:
+            wipes = (each for each in self.history.departures if not each.in_place)
+            departure = next(each for each in wipes if copy.lost_with in each.machines)
+            if self.history.settings.budget == 1:
+                return self._unless_seen(departure)
+            since = departure.at
+        return TOO_RECENT if since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
 
     def _unless_seen(self, departure: Departure) -> str:
         """Return `TOO_RECENT` if a machine was deleted too recently for the run to notice, else an empty string.
