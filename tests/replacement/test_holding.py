@@ -79,10 +79,11 @@ def test_soak_time_configured_for_an_unchanged_pool_does_not_delay_other_pools()
 @pytest.mark.parametrize(
     ("changed", "wait"),
     [(("cp",), "soak"), (("w",), "soak"), (("a", "b", "c"), "soak"), (("a", "b", "c"), "check")],
-    ids=["cp-soak", "w-soak", "three pools-soak", "three pools-check"],
+    ids=["five members-soak", "w-soak", "three pools-soak", "three pools-check"],
 )
 def test_unavailability_budget_of_two_allows_two_machines_to_be_replaced_at_once(changed, wait):
-    lab = Lab(*changed, workers={"w": 3} if len(changed) == 1 else dict.fromkeys(changed, 1))
+    workers = {"w": 3} if len(changed) == 1 else dict.fromkeys(changed, 1)
+    lab = Lab(*changed, workers=workers, control_planes=5 if "cp" in changed else 3)
     lab.run(900, until=lambda: len(lab.grants) > 2, maxConcurrentUnavailable="2", **waiting(lab, wait))
     first, second, third = (grant.at for grant in lab.grants[:3])
     assert second - first < SOAK < third - first
