@@ -3,7 +3,7 @@
 import pytest
 
 from guards.simulator import faults
-from tests.replacement.lab import Lab, canary
+from tests.replacement.lab import IN_PLACE, Lab, canary, in_place
 
 pytestmark = pytest.mark.thorough
 
@@ -113,6 +113,15 @@ def test_refusal_after_a_failed_run_prints_a_command_that_is_not_refused(scope):
     lab.advance(400)
     refused = lab.run(scope=scope)
     refused.refused("last-run")
+    assert "no progress for 5m" in refused.sentence
+    assert "kubectl" not in refused.sentence
     flags = refused.sentence.rpartition("capi-rollout submit")[2].rstrip(".").split()
     assert flags[4:] == [*(["--scope", scope] if scope != "all" else []), "--acknowledge"]
     lab.run(scope=scope, acknowledge="true").succeeded()
+
+
+def test_machine_that_keeps_its_delete_annotation_after_an_in_place_update_gets_the_command_that_removes_it():
+    lab = in_place()
+    lab.machine("cp-1").annotations["cluster.x-k8s.io/delete-machine"] = "true"
+    run = lab.run(400, **IN_PLACE)
+    assert "annotate machine cp-1 cluster.x-k8s.io/delete-machine-" in run.logged("delete-machine")
