@@ -7,7 +7,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, PAUSED_ANNOTATION
 from guards.simulator import faults, permits
-from tests.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.cli.enforced import CP, FIRST, SECOND, Enforced, commands_in
 from tests.cli.fakeapi import status
 from tests.cli.guarded import apply
 from tests.cli.simulated import TEMPLATE
@@ -95,9 +95,9 @@ def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_n
     lab.person.advance(130)
     found = insights(lab)
     assert ("back-off" in found, found["unused-permit"]["level"]) == (False, "warning")
-    paragraph, log, *_ = lab.cli("explain").stdout.splitlines()
-    assert "the cause is unknown" in paragraph
-    assert log == "  kubectl -n capi-system logs deployment/capi-controller-manager --since=20m"
+    text = lab.cli("explain").stdout
+    assert "the cause is unknown" in text
+    assert "kubectl -n capi-system logs deployment/capi-controller-manager --since=20m" in commands_in(text)
 
 
 @pytest.mark.thorough
@@ -108,11 +108,11 @@ def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_
     lab.person.advance(15)
     assert pending(lab) == [(FIRST, "permitted", "")]
     assert {each["level"] for each in insights(lab).values()} == {"info"}
-    paragraph, command = lab.cli("explain").stdout.splitlines()
-    assert "[back-off]" in paragraph
-    assert (
-        command == f"  kubectl -n default annotate machinedeployment {FIRST} capi-rollout/nudge=$(date +%s) --overwrite"
-    )
+    text = lab.cli("explain").stdout
+    assert "[back-off]" in text
+    assert commands_in(text) == [
+        f"kubectl -n default annotate machinedeployment {FIRST} capi-rollout/nudge=$(date +%s) --overwrite"
+    ]
     lab.person.drop_workflow(RUN)
     assert insights(lab)["permit"]["commands"] == ["capi-rollout gate close --cluster homelab"]
 
@@ -155,9 +155,9 @@ def test_explain_suggests_inspecting_the_unavailable_machines_right_after_a_budg
     for name in down:
         faults.not_ready(lab.person, name)
     lab.person.advance(20)
-    paragraph, *commands = lab.cli("explain").stdout.splitlines()
-    assert "[G2]" in paragraph
-    assert f"  kubectl -n default describe machine {' '.join(down)}" in commands
+    text = lab.cli("explain").stdout
+    assert "[G2]" in text
+    assert f"kubectl -n default describe machine {' '.join(down)}" in commands_in(text)
 
 
 @pytest.mark.thorough

@@ -14,7 +14,7 @@ from guards.shared.naming import GATE_LIVE
 from tests.cli.conftest import Run
 from workflows.__main__ import main
 from workflows.cli import app
-from workflows.live.gate_insights import split_commands
+from workflows.live.advice import split_commands
 from workflows.terminal import program
 
 

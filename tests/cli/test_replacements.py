@@ -9,7 +9,7 @@ import pytest
 
 from guards.simulator import faults, permits
 from tests.cli.conftest import Run
-from tests.cli.enforced import FIRST, SECOND, Enforced
+from tests.cli.enforced import FIRST, SECOND, Enforced, commands_in
 from tests.cli.fakeapi import status
 from tests.cli.guarded import CHECKS, SEEN, apply, supervise
 from tests.cli.test_fleet import configure, states
@@ -65,7 +65,7 @@ def test_unfinished_replacement_blocks_the_next_machine_even_when_no_run_is_acti
     fail_after_the_first_machine(lab)
     lab.person.drop_workflow(RUN)
     assert replacements(lab) == [(f"{FIRST}-1", "check storage")]
-    assert [each["rule"] for each in lab.document("status")["gate"]["pending"]] == ["replacement"]
+    assert [each["rule"] for each in lab.document("status")["gate"]["pending"]] == ["check"]
     opened = lab.cli("gate", "open", "--machine", f"{FIRST}-2", "--reason", "x", "--dry-run")
     assert "[replacement]" in opened.stderr
 
@@ -127,7 +127,7 @@ def test_status_warns_of_a_long_failing_health_check_and_suggests_overriding_the
     (insight,) = insights(lab, "check")
     (command,) = insight["commands"]
     assert (insight["level"], SEEN in insight["what"], f"--machine {FIRST}-2" in command) == ("warning", True, True)
-    assert lab.cli("explain").stdout.splitlines()[1:] == [f"  {command}"]
+    assert commands_in(lab.cli("explain").stdout) == [command]
 
 
 @pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])

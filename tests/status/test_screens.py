@@ -92,9 +92,8 @@ SITUATIONS: dict[str, Callable[[], Simulation]] = {
 
 
 def printed(now: Situation) -> str:
-    paragraph, commands = explanation(now)
     lines = [line for line, _ in screen(document(now), 80)]
-    return "\n".join([*lines, "", "explain:", paragraph, *(f"  {command}" for command in commands), ""])
+    return "\n".join([*lines, "", "explain:", explanation(now).text, ""])
 
 
 @pytest.mark.thorough
@@ -130,7 +129,7 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
     """The etcd problem is not mentioned for 30 s after a machine becomes Ready, as the provider has yet to see it in
     etcd.
     """
-    assert "Its provider" not in explanation(held_up(30))[0]
+    assert "provider" not in explanation(held_up(30))[0]
     paragraph, commands = explanation(held_up(300))
     assert paragraph.count(NO_LEADER) == 1
     assert "replaces no machine" in paragraph
@@ -152,17 +151,21 @@ def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_
 def test_explain_omits_the_unhealthy_etcd_warning_while_a_control_plane_machine_is_missing() -> None:
     now = held_up(300)
     short = replace(now.poll.snapshot, machines=now.poll.snapshot.machines[1:])
-    assert "Its provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
+    assert "provider" not in explanation(replace(now, poll=replace(now.poll, snapshot=short)))[0]
 
 
 def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_to_date() -> None:
     second = run("Pending", message=LOCK)
     second["metadata"]["name"] = "second"
     simulation = with_run("converged", 0, second)
-    assert explanation(reader(simulation).poll()) == (f"Run second is waiting: {LOCK}.", ())
+    text, commands = explanation(reader(simulation).poll())
+    assert (text.splitlines()[0], LOCK.partition(". ")[0] in text, commands) == (
+        "Run second has not started yet.",
+        True,
+        (),
+    )
     put(simulation, run("Running", node("workers", "Running")))
-    behind = "Queued behind capi-homelab-x7k2p: second. A cluster has one run at a time."
-    assert explanation(reader(simulation).poll()) == (behind, ())
+    assert "Queued behind capi-homelab-x7k2p: second" in explanation(reader(simulation).poll()).text
 
 
 @pytest.mark.thorough

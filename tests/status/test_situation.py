@@ -52,7 +52,8 @@ def test_explain_describes_the_pool_that_the_run_covers_even_if_another_pool_is_
     supervised(simulation, 3, scope=scope)
     now = reader(simulation).poll()
     assert len(document(now).pools) == 2
-    assert explanation(now)[0].startswith(f"{scope}: waiting for "), "as the step's log, though both pools roll"
+    pool = WORKERS if scope == "workers" else "homelab-cp"
+    assert f" UTC ({pool}-" in explanation(now).text, "the last progress is the supervised pool's"
 
 
 def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> None:
@@ -60,7 +61,7 @@ def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> 
     simulation.change("homelab-cp", version="v1.35.9")
     supervised(simulation, 3, scope="workers")
     paragraph, _ = explanation(reader(simulation).poll())
-    assert paragraph.startswith("control-plane: waiting for ")
+    assert paragraph.startswith("The rollout is in progress: homelab-cp-4")
     assert "the run fails at" not in paragraph
 
 
@@ -108,7 +109,8 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
     faults.cut_workload(simulation)
     simulation.advance(90)
     paragraph, commands = explanation(reader(simulation).poll())
-    assert paragraph.partition(". ")[0].endswith("homelab [G4]")
+    assert paragraph.startswith("Cluster API cannot reach workload cluster homelab.\n")
+    assert ("[G4]" in paragraph, "quorum" in paragraph) == (True, False)
     assert commands == ("kubectl -n default describe cluster homelab",)
 
 

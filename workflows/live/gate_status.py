@@ -4,11 +4,10 @@ from datetime import datetime
 
 from guards.core.gate.plan import Turn, plan
 from guards.core.poll import Poll
-from guards.core.verdict import Finding
 from workflows.live.base_document import Document
 from workflows.live.gate import Admission, active_overrides, admission, is_gated
 from workflows.live.mode import Liveness
-from workflows.live.replacements import holding_back, replacements_of
+from workflows.live.replacements import replacements_of
 from workflows.live.situation import Situation
 
 
@@ -21,7 +20,10 @@ class NextRemoval(Document):
     """The machines expected to be removed; empty if the pool only scales down a replica that has no machine."""
     state: Admission
     rule: str
-    """ID of the rule that withholds the permit for this removal; empty if a run would grant it."""
+    """ID of the rule that withholds the permit for this removal; empty if a run would grant it.
+
+    Without an active run, `check` and `unknown` also stand for results that only a run evaluates.
+    """
     reason: str
 
 
@@ -102,8 +104,6 @@ def gate_status(now: Situation, poll: Poll) -> GateStatus | None:
 
 def _next_removal(poll: Poll, turn: Turn) -> NextRemoval:
     hold = None if turn.allowed else turn.hold
-    if record := holding_back(poll, turn):
-        hold = Finding("replacement", f"{record} is open")
     return NextRemoval(
         kind=turn.pool.kind,
         pool=turn.pool.name,

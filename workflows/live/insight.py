@@ -3,10 +3,12 @@ run.
 """
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
+from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, model_validator
 
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
@@ -17,6 +19,16 @@ class Level(StrEnum):
     ERROR = "error"
     WARNING = "warning"
     INFO = "info"
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One instruction of `explain`, and the commands that carry it out."""
+
+    text: str
+    commands: tuple[str, ...] = ()
+    last_resort: bool = False
+    """Whether it bypasses a safeguard or destroys a machine."""
 
 
 class Insight(BaseModel):
@@ -40,8 +52,19 @@ class Insight(BaseModel):
     """The consequence for the rollout."""
     commands: tuple[str, ...] = ()
     """Commands to run next."""
-    logged: bool = Field(default=False, exclude=True)
-    """True if the run's own status message already reports this condition, so it need not be shown twice."""
+    headline: str = Field(default="", exclude=True)
+    """The first line of `explain` if this notice is the worst. The default is the beginning of `what`."""
+    steps: tuple[Step, ...] = Field(default=(), exclude=True)
+    """What `explain` advises. Their commands are the default of `commands`."""
+    avoid: str = Field(default="", exclude=True)
+    """What `explain` advises against."""
+    details: tuple[str, ...] | None = Field(default=None, exclude=True)
+    """The lines that `explain` prints instead of `what`."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _with_commands(cls, given: dict[str, Any]) -> dict[str, Any]:
+        return {"commands": tuple(command for step in given.get("steps", ()) for command in step.commands), **given}
 
 
 def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:

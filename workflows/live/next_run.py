@@ -1,23 +1,58 @@
-"""The command that starts a Cluster's next run."""
+"""The next run of a Cluster: the command that starts it, and whether preflight would refuse it."""
 
 from dataclasses import replace
 
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.plan import plan
+from guards.core.poll import Poll
+from guards.core.rollout.preflight import preflight, refusals
 from guards.core.rollout.rules.last_run import last_run
-from guards.core.verdict import Finding
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.verdict import Decision, Finding
+from guards.exits import Exit
 from guards.parameters import Scope
 from workflows.live.insight import ours
 from workflows.live.situation import Situation
 from workflows.terminal.options import ARGO_NAMESPACE
 
 
+def about_runs(verb: str, now: Situation, *flags: str) -> str:
+    """Return a CLI command that finds this Cluster's runs without a config file."""
+    return ours(verb, now.poll.snapshot, f"-n {now.namespace}" if now.namespace != ARGO_NAMESPACE else "", *flags)
+
+
 def submit_command(now: Situation, scope: Scope = Scope.ALL) -> str:
-    words = [f"-n {now.namespace}"] if now.namespace != ARGO_NAMESPACE else []
-    words += [f"--scope {scope}"] if scope is not Scope.ALL else []
+    words = [f"--scope {scope}"] if scope is not Scope.ALL else []
     words += ["--acknowledge"] if unacknowledged(now) else []
-    return ours("submit", now.poll.snapshot, *words, "--watch")
+    return about_runs("submit", now, *words, "--watch")
 
 
 def unacknowledged(now: Situation) -> list[Finding]:
     """Return the earlier run's failures that would block a new run unless it is submitted with `--acknowledge`."""
-    asked = now.poll.parameters.model_copy(update={"acknowledge": False})
-    return list(last_run(replace(now.poll, parameters=asked), now.ledger))
+    return list(last_run(_with(now.poll, acknowledge=False), now.ledger))
+
+
+def has_work_left(poll: Poll) -> bool:
+    """Return whether a machine is still to be replaced or removed, or a replacement is open."""
+    outdated = any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
+    return outdated or bool(plan(poll)) or any(each.departed_at for each in open_replacements(poll))
+
+
+def next_scope(poll: Poll) -> Scope:
+    """Return the smallest scope that covers the work that is left."""
+    scopes = {turn.pool.scope for turn in plan(poll)} | {each.scope for each in open_replacements(poll)}
+    return Scope.WORKERS if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane else Scope.ALL
+
+
+def next_refusals(now: Situation) -> list[Finding]:
+    """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
+    poll = _with(now.poll, acknowledge=True, scope=next_scope(now.poll))
+    result = preflight(poll, now.ledger, None, None)
+    if result.exit is Exit.DONE:
+        return []
+    found = refusals(poll, now.ledger, None) if result.decision is Decision.REFUSED else []
+    return found or [Finding("budget-left", result.reason.partition(": ")[2])]
+
+
+def _with(poll: Poll, **parameters: object) -> Poll:
+    return replace(poll, parameters=poll.parameters.model_copy(update=parameters))

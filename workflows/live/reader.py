@@ -25,5 +25,6 @@ def reader(client: "Client", where: "Target", name: str = "") -> "Reader":
 
     client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
     mode = detect(client, where.namespace, where.parameters)
-    poller = Poller(Observer(client, client, mode.applied_to(where.parameters)), client, Journal(sys.stderr))
+    parameters = mode.applied_to(where.parameters, where.given)
+    poller = Poller(Observer(client, client, parameters), client, Journal(sys.stderr))
     return Reader(client, poller, where.namespace, name, (client.reads, poller.observer.pace), mode)

@@ -32,6 +32,7 @@ HOOK = re.compile(rf"\]\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
 """Regex that extracts a hook's phase and name from the full name of a node in an Argo Workflow's status."""
 CREATOR = tuple(f"workflows.argoproj.io/creator{by}" for by in ("-preferred-username", "-email", ""))
 """Labels in which the Argo Server records the submitting user, most readable first."""
+_TIMES = ("startedAt", "finishedAt")
 
 
 class SuspendedFor(StrEnum):
@@ -84,6 +85,10 @@ class Run:
 
     Hook pods and the pods that only show a machine's progress are not essential.
     """
+    approved: frozenset[str] = frozenset()
+    """The IDs of the approvals that operators have given."""
+    judged_at: datetime | None = None
+    """When the run's last step ended, or else began. None if it has no step."""
 
     @property
     def live(self) -> bool:
@@ -117,7 +122,8 @@ class Run:
 def read_run(workflow: Object) -> Run:
     """Parse a Workflow into a Run. Raises Malformed."""
     phase = text(workflow, "status", "phase") or "Pending"
-    busy = [step for step in read_steps(workflow) if step.phase in ("Running", "Pending")]
+    steps = read_steps(workflow)
+    busy = [step for step in steps if step.phase in ("Running", "Pending")]
     essential = [node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL]
     blocked = essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
     given, result = dict(_parameters(workflow)), result_of(workflow)
@@ -144,6 +150,8 @@ def read_run(workflow: Object) -> Run:
         suspended_in_argo=result is None and is_suspended(workflow),
         shutdown=text(workflow, "spec", "shutdown"),
         cannot_start=bool(essential),
+        approved=frozenset() if result else suspensions.approved(workflow),
+        judged_at=max(filter(None, (instant(each.node, key) for each in steps for key in _TIMES)), default=None),
     )
 
 

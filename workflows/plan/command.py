@@ -105,7 +105,7 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
     everything = replace(where, parameters=where.parameters.model_copy(update={"scope": Scope.ALL}))
     with which.connected() as client:
         try:
-            ahead = look_ahead(reader(client, everything), where.parameters, files, where.deadline)
+            ahead = look_ahead(reader(client, everything), where.parameters, files, where.deadline, where.given)
         except Unreadable as error:
             raise Problem(error.exit, str(error)) from error
         ahead = replace(ahead, credential_ends=certificate_ends(client.connection.endpoint.certificate))

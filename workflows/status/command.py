@@ -138,10 +138,10 @@ def explain(which: Which) -> None:
 
     where = which.target()
     with which.connected() as client:
-        paragraph, commands = explanation(reader(client, where).poll())
-    typer.echo(
-        "\n".join([*wrapped(as_typed(paragraph), columns(), ""), *(f"  {as_typed(command)}" for command in commands)])
-    )
+        found = explanation(reader(client, where).poll())
+    for line in found.text.splitlines():
+        whole = not line or line.strip() in found.commands  # a wrapped command could not be copied
+        typer.echo(as_typed(line) if whole else "\n".join(wrapped(as_typed(line), columns(), " " * 4)))
 
 
 @reported

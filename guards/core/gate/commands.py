@@ -21,7 +21,7 @@ _CONTROLLERS = {
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
     """Return a command line of this project's CLI for the polled Cluster."""
     cluster, runs = poll.snapshot.cluster, poll.parameters.workflow_namespace
-    elsewhere = f"-n {runs}" if verb in ("submit", "approve") and runs not in ("", "argo") else ""
+    elsewhere = f"-n {runs}" if runs not in ("", "argo") else ""
     return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
 
 

@@ -15,7 +15,8 @@ SLOW_WIPE = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/wipe"
 def printed_commands(lab: Lab, explain: str) -> list[str]:
     explanation = lab.shell(explain)
     explanation.wait()
-    return re.findall(r"^\W*((?:kubectl|capi-rollout|\S*python -m workflows) .*)$", explanation.output, re.MULTILINE)
+    advice = explanation.output.partition("Last resort")[0]
+    return re.findall(r"^ +((?:kubectl|capi-rollout|\S*python -m workflows) .*)$", advice, re.MULTILINE)
 
 
 def test_a_dead_worker_stops_the_rollout_and_is_replaced_first(lab: Lab) -> None:

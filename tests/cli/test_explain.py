@@ -1,0 +1,152 @@
+"""The layout and the advice of `explain` in enforce mode, and its agreement with the other commands without a run."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from guards.kube.access import ROLLOUT_PERMIT
+from guards.simulator import faults, permits
+from tests.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.cli.guarded import CHECKS, apply, supervise
+from tests.status.ended import finish
+from tests.status.world import RUN, put, run
+
+pytestmark = pytest.mark.thorough
+
+SOAK = '{"": {"soak": "2h"}}'
+HOOKS = json.dumps({"": {"afterMachine": ["rejoin"]}})
+SUBMIT = "capi-rollout submit --cluster homelab"
+
+
+def without_a_run(lab: Enforced, **settings: str) -> None:
+    lab.commit(FIRST)
+    apply(lab, **settings)
+
+
+def after_one_machine(lab: Enforced, **settings: str) -> None:
+    lab.commit(FIRST)
+    supervise(lab, 20, **{"checks": "", "canary": SOAK})
+    lab.person.drop_workflow(RUN)
+    apply(lab, **settings)
+
+
+def pending_hook(lab: Enforced) -> None:
+    after_one_machine(lab, hooks=HOOKS)
+    name = f"{FIRST}-1"
+    stored = lab.person.list(ROLLOUT_PERMIT, "default", "", dict)[0]["status"]["replacements"]
+    permits.patch(lab.person, replacements={name: stored[name] | {"pending": [{"machine": name}]}})
+
+
+def failing_check(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    supervise(lab, 75, lambda: lab.person.find("Machine", f"{FIRST}-1") is not None)
+
+
+def failed_run(lab: Enforced) -> None:
+    """Let a run time out on a new control-plane machine that does not become Ready."""
+    lab.commit(CP)
+    faults.hang(lab.person, f"{CP}-4")
+    with TemporaryDirectory() as folder:
+        finish(lab.person, Path(folder), enforce="true", controlPlaneTimeout="15m")
+
+
+def lost_host(lab: Enforced) -> None:
+    """Delete a soaking pool's worker whose server never returns, and then change the control plane."""
+    assert supervise(lab, 5, checks="", canary=SOAK).exit == 0
+    lab.person.drop_workflow(RUN)
+    lab.person.machine(f"{SECOND}-2").server = ""
+    faults.delete(lab.person, f"{SECOND}-2")
+    lab.person.advance(7200)
+    lab.commit(CP)
+
+
+def deadlock(lab: Enforced) -> None:
+    lost_host(lab)
+    assert supervise(lab, 5, step="control-plane", checks="", canary=SOAK) is None
+
+
+def two_workers_down(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    for name in lab.outdated(FIRST)[1:]:
+        faults.not_ready(lab.person, name)
+    lab.person.advance(900)
+
+
+def on_hold(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    faults.annotate_cluster(lab.person, "capi-rollout/hold", "see; next: kubectl delete namespace storage")
+
+
+def soaking(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    supervise(lab, 20, checks="", canary=SOAK)
+
+
+SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
+    "no run": (without_a_run, "The rollout of storage is held: no run is active.", f"{SUBMIT} --scope workers"),
+    "soak": (soaking, "The rollout is waiting for a soak time to end.", "soaks for 2h"),
+    "hook": (pending_hook, "The rollout of storage is held: no run is active.", "the afterMachine hooks of storage-1"),
+    "check": (failing_check, "A health check holds the rollout.", "any soak time and checks of storage-4"),
+    "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
+    "deadlock": (deadlock, "The rollout is deadlocked and needs an operator.", "if its host is lost, set replicas"),
+    "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "if its host is lost"),
+    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "Do not submit a run yet"),
+    "hold": (on_hold, "An operator has put the rollout on hold.", "annotate cluster homelab capi-rollout/hold-"),
+}
+
+
+@pytest.mark.parametrize("name", SITUATIONS)
+def test_explain_leads_with_one_sentence_and_keeps_lines_short_and_commands_apart(lab: Enforced, name: str) -> None:
+    prepare, first, phrase = SITUATIONS[name]
+    prepare(lab)
+    print(text := lab.cli("explain").stdout)
+    headline, *lines = text.splitlines()
+    assert (headline, phrase in text) == (first, True)
+    commands = [line for line in lines if line.startswith("      ")]
+    assert all(line.split()[0] in ("capi-rollout", "kubectl", "argo", "talosctl") for line in commands)
+    assert not any("namespace storage" in line for line in commands), "foreign text offers no command"
+    assert max(len(line) for line in lines if line not in commands) <= 204
+    advised = text.partition("Last resort")[0].partition("Details:")[0]
+    assert not any(word in advised for word in ("gate open", "patch rolloutpermit", "delete machine"))
+
+
+HOLDS: dict[str, Callable[[Enforced], None]] = {
+    "soak": lambda lab: after_one_machine(lab, canary=SOAK),
+    "hook": pending_hook,
+    "window": lambda lab: without_a_run(lab, windows="sat 22:00 6h UTC"),
+    "approval": lambda lab: without_a_run(lab, canary='{"": {"beforeWorkers": true}}'),
+    "check": lambda lab: without_a_run(lab, checks=CHECKS),
+    "unknown": lambda lab: without_a_run(lab, preconditions="references"),
+}
+
+
+@pytest.mark.parametrize("rule", HOLDS)
+def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforced, rule: str) -> None:
+    HOLDS[rule](lab)
+    text = lab.cli("explain").stdout
+    assert (f"[{rule}]" in text, "goes next" in text, " approve " in text) == (True, False, False)
+    assert ("unknown until a run" in text) == (rule in ("check", "unknown"))
+    for verb in ("status", "plan")[: 1 if rule == "unknown" else 2]:  # `plan` evaluates the preconditions
+        assert [each["rule"] for each in lab.document(verb)["gate"]["pending"]] == [rule]
+    opened = lab.cli("gate", "open", "--machine", lab.outdated(FIRST)[0], "--reason", "x", "--dry-run")
+    assert f"[{rule}]" in opened.stderr
+
+
+def test_gate_open_warns_of_every_hold_that_it_overrides(lab: Enforced) -> None:
+    after_one_machine(lab, canary=SOAK, windows="sat 22:00 6h UTC", checks=CHECKS)
+    lab.commit(CP)
+    faults.annotate_cluster(lab.person, "capi-rollout/hold", "maintenance")
+    warnings = lab.cli("gate", "open", "--machine", f"{FIRST}-2", "--reason", "x", "--dry-run").stderr
+    assert [r for r in ("hold", "order", "replacement", "soak", "check", "window") if f"[{r}]" not in warnings] == []
+
+
+def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finished_run_was_given(lab: Enforced) -> None:
+    apply(lab, maxConcurrentUnavailable="2")
+    put(lab.person, run("Failed", maxConcurrentUnavailable="3"))
+    two_workers_down(lab)
+    assert [pool["allowed"] for pool in lab.document("status")["pools"]] == [1, 2, 2]
+    assert "[G2]" not in lab.cli("explain").stdout + lab.cli("plan").stdout
+    assert "[G2]" in lab.cli("plan", "--max-concurrent-unavailable", "1").stdout

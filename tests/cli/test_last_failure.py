@@ -1,0 +1,111 @@
+"""`explain` cites the reason for which the last run was refused or failed, for as long as it applies."""
+
+from pathlib import Path
+
+import pytest
+
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.simulator import faults, wire_machines
+from tests.cli.enforced import FIRST, Enforced
+from tests.cli.guarded import apply
+from tests.status.ended import finish
+from tests.status.world import RUN, node, put, run
+
+pytestmark = pytest.mark.thorough
+TALOSCTL = {"preconditions": "talosctl"}
+
+
+@pytest.fixture
+def typo(lab: Enforced, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Enforced:
+    """Return a cluster whose last run was refused in preflight because of its Talos configuration."""
+    rendered = wire_machines.talos_spec
+
+    def talos_spec(pool, revision: str):
+        return rendered(pool, revision) | ({"talosVersion": "latest"} if revision == "2" else {})
+
+    monkeypatch.setattr("guards.simulator.wire_pools.talos_spec", talos_spec)
+    apply(lab, **TALOSCTL)
+    lab.commit("homelab-cp")
+    finish(lab.person, tmp_path, enforce="true", **TALOSCTL)
+    assert "[talos-config]" in lab.document("status")["run"]["sentence"]
+    return lab
+
+
+def ended_with(lab: Enforced, code: Exit, message: str, step: str = "workers") -> None:
+    said = f"main: Error (exit code {int(code)}): {message}"
+    put(lab.person, run("Failed", node(step, "Failed", said), node("report", "Failed", said)))
+    lab.person.advance(5)
+
+
+def test_refused_talos_configuration_is_cited_instead_of_advising_a_new_run(typo: Enforced) -> None:
+    text = typo.cli("explain").stdout
+    assert text.startswith("The last run was refused: the Talos configuration is invalid.\n")
+    assert ("talosVersion is not a version" in text, " submit --" in text, "goes next" in text) == (True, False, False)
+    assert [each["level"] for each in typo.document("status")["insights"] if each["rule"] == "talos-config"] == [
+        "warning"
+    ]
+    assert "[talos-config]" in typo.cli("gate", "open", "--pool", "homelab-cp", "--reason", "x", "--dry-run").stderr
+
+
+@pytest.mark.parametrize("fix", ["commit", "waiver", "disabled"])
+def test_refusal_is_no_longer_cited_once_it_was_corrected_waived_or_disabled(typo: Enforced, fix: str) -> None:
+    if fix == "commit":
+        typo.person.change("homelab-cp", config="3")
+    else:
+        apply(typo, **(TALOSCTL | {"waive": "talos-config/homelab-cp"} if fix == "waiver" else {}))
+    typo.person.advance(60)
+    text = typo.cli("explain").stdout
+    assert ("talos-config" in text, "capi-rollout submit --cluster homelab --watch" in text) == (False, True)
+
+
+def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_repeat_it(
+    lab: Enforced, tmp_path: Path
+) -> None:
+    lab.commit(FIRST)
+    faults.pause(lab.person, "Cluster", "homelab")
+    finish(lab.person, tmp_path, enforce="true")
+    text = lab.cli("explain").stdout
+    assert (f"Run {RUN} was refused" in text, "[paused]" in text, " submit --" in text) == (True, True, False)
+    faults.resume(lab.person, "Cluster", "homelab")
+    lab.person.advance(60)
+    text = lab.cli("explain").stdout
+    assert (RUN in text, " submit --" in text) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("code", "message", "command"),
+    [
+        (
+            Exit.REFUSED,
+            "the hook drain failed, so storage-1 gets no permit; check: argo logs [hook]",
+            "argo logs -n argo",
+        ),
+        (Exit.FORBIDDEN, "not permitted: list machines in namespace default", "capi-rollout doctor"),
+        (Exit.CONTRACT, "incompatible: the image is older than the template", "capi-rollout doctor"),
+        (Exit.UNREACHABLE, "the API server was unreachable for 10m", "argo logs -n argo"),
+        (Exit.BUG, "Traceback; next: kubectl delete namespace storage", "argo logs -n argo"),
+        (Exit.TIMED_OUT, "workers: no progress for 1h, waiting for stability", "capi-rollout submit"),
+        (Exit.INTERRUPTED, "stopped by a signal", "capi-rollout submit"),
+    ],
+)
+def test_every_kind_of_failure_is_cited_until_a_spec_changes(
+    lab: Enforced, code: Exit, message: str, command: str
+) -> None:
+    lab.commit(FIRST)
+    ended_with(lab, code, message)
+    cause, text = message.split(";")[0].split(",")[0], lab.cli("explain").stdout
+    assert (cause in text, f"\n      {command}" in text, "kubectl delete" in text) == (True, True, False)
+    assert any(cause in each["what"] for each in lab.document("plan")["insights"])
+    lab.person.change(FIRST, config="3")
+    assert cause not in lab.cli("explain").stdout
+
+
+def test_failure_is_cited_from_the_lease_after_argo_has_deleted_the_workflow(lab: Enforced, tmp_path: Path) -> None:
+    lab.commit(FIRST)
+    faults.hang(lab.person, f"{FIRST}-4")
+    finish(lab.person, tmp_path, enforce="true", workersTimeout="20m", repairAfter="2h")
+    lab.person.drop_workflow(RUN)
+    assert not lab.person.list(WORKFLOW, "argo", "", dict)
+    text = lab.cli("explain").stdout
+    assert ("no progress for 20m" in text, "argo logs" in text) == (True, False)

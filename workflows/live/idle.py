@@ -1,0 +1,202 @@
+"""The notices about a rollout that nothing moves: a deadlock, a failed run, a refusal, or no run at all."""
+
+from collections.abc import Iterator
+
+from guards.core.gate.conditions.records import is_guarded
+from guards.core.gate.plan import plan
+from guards.core.poll import Poll, is_available
+from guards.core.replacements import Replacement
+from guards.core.rollout.rules.budget import violations
+from guards.core.rollout.rules.deadlock import IDLE
+from guards.core.rollout.rules.requirements import configuration
+from guards.core.verdict import Finding
+from guards.core.wording import few
+from guards.exits import Exit
+from guards.shared.text import printable
+from workflows.live.advice import HEADLINES, cause_and_steps, clauses, remedy_steps, split_commands
+from workflows.live.gate import Admission, admission, is_gated
+from workflows.live.insight import Insight, Level, Step, ours
+from workflows.live.last_failure import Failure, last_failure
+from workflows.live.next_run import (
+    about_runs,
+    has_work_left,
+    next_refusals,
+    next_scope,
+    submit_command,
+    unacknowledged,
+)
+from workflows.live.replacements import as_stored, closing_steps, describe, replacements_of
+from workflows.live.situation import Situation
+
+NOT_YET = "Do not submit a run yet: it would be refused."
+
+
+def deadlocked(now: Situation) -> Iterator[Insight]:
+    """Warn of the deadlock that the active run reports, or that a new run would."""
+    stored = [clauses(each.reason)[0] for each in now.poll.memory.waits if each.rule == "deadlock"]
+    if stored or (now.live is None and _would_deadlock(now)):
+        why = stored[0] if stored else "nothing is in progress that could end its hold"
+        yield Insight(
+            level=Level.WARNING,
+            rule="deadlock",
+            what=f"The rollout is deadlocked: {why}",
+            impact="Waiting does not end this. To list the remedies:",
+            commands=(about_runs("explain", now),),
+            headline="The rollout is deadlocked and needs an operator",
+            steps=remedy_steps(now.in_run_scope) or (Step("Look for the cause", (ours("status", now.poll.snapshot),)),),
+            avoid="Do not wait for it to end by itself.",
+        )
+
+
+def _would_deadlock(now: Situation) -> bool:
+    poll = now.poll
+    changes = (pool.changed_at for pool in poll.snapshot.pools if pool.changed_at)
+    settled = all(poll.snapshot.server_time - at >= IDLE.period for at in changes)
+    waiting = _awaits_a_run(now) and not any(t.allowed or t.waits for t in plan(poll))
+    return settled and waiting and any(IDLE.seen(poll)) and not next_refusals(now)
+
+
+def failed_run(now: Situation) -> Iterator[Insight]:
+    """Yield why the last run was refused or failed, while that still applies."""
+    if (failure := last_failure(now)) is None:
+        return
+    stopped = failure.exit == Exit.INTERRUPTED
+    verb = "was stopped" if stopped else "was refused" if failure.message.startswith("refused: ") else "failed"
+    causes = tuple(printable(each, 500) for each in failure.causes[:3])
+    rule = "last-run" if unacknowledged(now) and not failure.needs_commit else next(iter(failure.rules), "last-run")
+    yield Insight(
+        level=Level.WARNING if has_work_left(now.poll) and not stopped else Level.INFO,
+        rule=rule,
+        what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
+        impact=_consequence(now, failure),
+        commands=(_look_into(now, failure),),
+        headline=f"The last run {verb}{_gist(now.poll, failure)}",
+        details=(f"Run {failure.run} {verb} at {failure.at:%Y-%m-%d %H:%M} UTC", *causes),
+        steps=() if stopped else _after_a_failure(now, failure),
+        avoid=NOT_YET if failure.needs_commit else "",
+    )
+
+
+def _gist(poll: Poll, failure: Failure) -> str:
+    if "hook" in failure.rules:
+        return ": a hook did not succeed"
+    if known := next(filter(None, map(HEADLINES.get, failure.rules)), None):
+        return f": {known[0].lower()}{known[1:]}"
+    if down := [m.name for m in poll.snapshot.machines if not is_available(m) and m.deleting_since is None]:
+        return f", and {few(down, 2)} {'is' if len(down) == 1 else 'are'} not available"
+    return ", and the rollout is unfinished" if has_work_left(poll) else ""
+
+
+def _consequence(now: Situation, failure: Failure) -> str:
+    if failure.needs_commit:
+        return "Correct or revert the change in git. Until then, preflight refuses every run."
+    return "The next run needs --acknowledge." if unacknowledged(now) else "The specs have not changed since."
+
+
+def _look_into(now: Situation, failure: Failure) -> str:
+    if failure.needs_commit:
+        return about_runs("plan", now)
+    if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
+        return "capi-rollout doctor"
+    return f"argo logs -n {now.namespace} {failure.run}" if now.run else about_runs("runs", now)
+
+
+def _after_a_failure(now: Situation, failure: Failure) -> tuple[Step, ...]:
+    look = (_look_into(now, failure),)
+    if failure.needs_commit:
+        return Step("Correct or revert the change in git, and sync it"), Step("Then check that a run can start", look)
+    if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
+        return (Step("Find the cause and fix it", look),)
+    can_move = any(turn.allowed or turn.waits for turn in plan(now.poll))
+    return () if can_move else remedy_steps(now.poll)
+
+
+def refused(now: Situation) -> Iterator[Insight]:
+    """Yield each problem that would make preflight refuse a new run, or that blocks the active run."""
+    poll = now.poll
+    if not has_work_left(poll):
+        return
+    final = {turn.hold.rule for turn in plan(poll) if turn.hold and turn.final and is_gated(poll.snapshot)}
+    shown = final | {each.rule for each in violations(poll)}  # they have notices of their own
+    # With an unsupported control plane, the advised run covers only the workers.
+    settings = configuration(poll) if now.live or not poll.snapshot.unsupported_control_plane else ()
+    found = dict.fromkeys((*settings, *([] if now.live else next_refusals(now))))
+    yield from (_refusal(now, each) for each in found if each.rule not in shown)
+
+
+def _refusal(now: Situation, finding: Finding) -> Insight:
+    (what, commands), (cause, steps) = split_commands(finding), cause_and_steps(finding)
+    impact, headline = "Preflight will refuse a run.", HEADLINES.get(finding.rule, f"A run cannot start: {what}")
+    if finding.rule == "paused":
+        commands = (ours("release", now.poll.snapshot),)
+        impact, headline, steps = "No machine is replaced.", what, (Step("Resume it", commands),)
+    elif finding.rule == "budget-left":  # the lines about the machines give their conditions
+        headline = "A run cannot start while a failed machine uses up the budget"
+        cause, steps = cause[:1], remedy_steps(now.poll)
+    return Insight(
+        level=Level.WARNING,
+        rule=finding.rule,
+        what=what,
+        impact=impact,
+        commands=commands,
+        headline=headline,
+        details=cause,
+        steps=steps,
+        avoid="" if now.live else NOT_YET,
+    )
+
+
+def needs_a_run(now: Situation) -> Iterator[Insight]:
+    """Yield the removals and the open replacements that wait for a run, and advise one unless it would be refused."""
+    if now.live:
+        return
+    poll, start = now.poll, _start(now) if _awaits_a_run(now) and can_submit(now) else ()
+    held = [turn for turn in plan(poll) if admission(poll.snapshot, turn.pool) is Admission.HELD]
+    if held and start:
+        first = next((turn.allowed[0] for turn in held if turn.allowed), None)
+        impact = f"{first} goes next, once a run permits it." if first else "Nothing is removed until a run permits it."
+        what = f"The rollout of {few(turn.pool.name for turn in held)} is held: no run is active"
+        details = (what, impact) if first else (what,)
+        yield Insight(level=Level.WARNING, what=what, impact=impact, steps=start, details=details)
+    yield from (_left_open(now, each, () if held else start) for each in replacements_of(now) if each.departed_at)
+
+
+def _start(now: Situation) -> tuple[Step, ...]:
+    text = "Acknowledge the failure and start a run" if unacknowledged(now) else "Start a run"
+    return (Step(text, (submit_command(now, next_scope(now.poll)),)),)
+
+
+def _left_open(now: Situation, record: Replacement, start: tuple[Step, ...]) -> Insight:
+    poll, what = now.poll, describe(record)
+    if now.mode.from_template and not is_guarded(poll, record.pool):
+        impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
+        return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
+    stored, closing = as_stored(poll, record), closing_steps(poll, record)
+    impact = "No run is active, and a run closes it only after that."
+    if stored and stored.available_at and stored.waiting_for != record.waiting_for:
+        impact += f" The last run waited for {stored.waiting_for}."
+    return Insight(
+        level=Level.WARNING,
+        rule="replacement",
+        what=what,
+        impact=impact + (f" Closing it with kubectl discards {record.closing_discards}." if closing else ""),
+        commands=tuple(command for step in (*start, *closing[-1:]) for command in step.commands),
+        headline="A replacement is still open, and no run is active",
+        details=(what, *clauses(impact)[1:]),
+        steps=(*start, *closing),
+    )
+
+
+def can_submit(now: Situation) -> bool:
+    """Return whether nothing is known that would refuse a new run."""
+    failure = last_failure(now)
+    return not (failure and failure.needs_commit) and not next_refusals(now)
+
+
+def _awaits_a_run(now: Situation) -> bool:
+    """Return whether a removal or an open replacement waits for a run."""
+    poll = now.poll
+    held = any(admission(poll.snapshot, turn.pool) is Admission.HELD for turn in plan(poll))
+    records = (each for each in replacements_of(now) if each.departed_at)
+    guarded = any(is_guarded(poll, each.pool) or not now.mode.from_template for each in records)
+    return is_gated(poll.snapshot) and (held or guarded)

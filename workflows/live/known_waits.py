@@ -1,0 +1,74 @@
+"""What each pending removal waits for, as far as the CLI can know.
+
+The run's own rules decide. What an active run has stored takes precedence, because only its pods evaluate the health
+checks and the precondition probes.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.conditions.preconditions import RULES_OF
+from guards.core.gate.machines.accounting import outstanding
+from guards.core.gate.machines.removals import Removal, removals
+from guards.core.gate.waits import waits
+from guards.core.lease_state import LeaseState, is_under_way
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Wait
+from guards.shared.preconditions import parse_probes
+from workflows.live.run import Run
+
+UNKNOWN = "unknown until a run evaluates it"
+
+
+def with_known_waits(poll: Poll, ledger: LeaseState, run: Run | None) -> Poll:
+    """Return the poll with `memory.waits` filled in, so that the gate's plan is the one that a run would make."""
+    live = run if run and run.live else None
+    own = ledger.progress if live and is_under_way(ledger, live.uid) else None
+    # A run updates its record of an `argo suspend` late, and not at all while it has no pod.
+    stored = [each for each in (own.waits if own else ()) if each.rule != "suspended"]
+    permitted = {each.uid for each in outstanding(poll.snapshot)} if own else set()
+    workflow = replace(poll.memory.workflow, approved=live.approved if live else frozenset())
+    poll = replace(poll, memory=replace(poll.memory, workflow=workflow, observes=True, waits=()))
+    found: list[Wait] = []
+    for pool in poll.snapshot.pools if poll.snapshot.gate else ():
+        for removal in removals(poll, pool):
+            if live and live.suspended_in_argo:
+                found.append(
+                    Wait("suspended", "the Workflow is suspended in Argo", pool=str(pool), before=str(removal))
+                )
+            seen = any((each.pool, each.before) == (str(pool), str(removal)) for each in stored if _delays(each))
+            if not seen and removal.permit.uid not in permitted:
+                found += predicted(poll, pool, removal)
+    asks = live is not None and live.suspension is not None and live.suspension.needs_approval
+    usable = (each if asks or each.rule != "approval" else replace(each, command="") for each in (*found, *stored))
+    return replace(poll, memory=replace(poll.memory, waits=tuple(usable)))
+
+
+def _delays(wait: Wait) -> bool:
+    """Return whether the wait is a cause. A deadlock only describes the holds."""
+    return wait.rule != "deadlock"
+
+
+def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
+    """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
+    found = waits(poll.once(_as_a_run), pool, removal)
+    known = [each for each in found if not any(_as_unknown(poll, each))]
+    return list(dict.fromkeys((*known, *(unknown for each in found for unknown in _as_unknown(poll, each)))))
+
+
+def _as_a_run(poll: Poll) -> Poll:
+    return replace(poll, memory=replace(poll.memory, observes=False))
+
+
+def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
+    """Yield the wait in the CLI's words, if it only stands for a result that the CLI does not have."""
+    unprobed = [
+        each for each in parse_probes(poll.parameters.preconditions) if each not in poll.snapshot.probed.outcomes
+    ]
+    if wait.rule == "check":
+        yield replace(wait, reason=f"whether {' '.join(wait.reason.split()[:2])} passes is {UNKNOWN}")
+    elif any(wait.rule in RULES_OF[probe] for probe in unprobed):
+        reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN}"
+        yield Wait("unknown", reason, key=ROUTINE, pool=wait.pool, before=wait.before)

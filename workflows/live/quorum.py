@@ -1,0 +1,79 @@
+"""Estimate from the Machines whether etcd has lost quorum. The CLI cannot ask etcd."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.gate.commands import describe_machines
+from guards.core.gate.machines.health import unchanged_for
+from guards.core.model import Machine, Ready
+from guards.core.poll import Poll, is_hidden, may_be_starting
+from guards.core.remediation.quorum import quorum
+from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
+from guards.core.wording import names
+from guards.parameters import Scope
+from workflows.live.insight import Insight, Level, Step
+from workflows.live.situation import Situation
+
+BLIP = timedelta(seconds=60)
+"""How long a member's health may be unknown. One failed connection to etcd makes kubeadm doubt every member."""
+
+
+def lost_quorum(now: Situation) -> Iterator[Insight]:
+    """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
+    poll = now.poll
+    members = _members(poll)
+    down = [machine for machine in members if _is_down(machine, poll)]
+    spare = len(members) - len(down) - quorum(len(members))
+    if not members or any(machine.unread for machine in poll.snapshot.machines):
+        return
+    if spare < 0:
+        suspects, why = down, f"{len(down)} of {len(members)} etcd members are down or unknown ({names(down)})"
+    elif spare == 0 and is_unreachable(poll.snapshot) and len(members) - len(down) < _replicas(poll):
+        suspects, why = members, "the workload cluster's API went away while etcd could not spare another member"
+    else:
+        return
+    describe = describe_machines(poll, *suspects)
+    yield Insight(
+        level=Level.ERROR,
+        rule="quorum",
+        what=f"etcd has probably lost quorum: {why}",
+        impact="Bring a control-plane node back, and delete nothing.",
+        commands=(describe,),
+        headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
+        details=(why,),
+        steps=(
+            Step(f"Check the power, console and network of {names(suspects)}", (describe,)),
+            Step("Power on or restart a node that is down, and keep its disk"),
+        ),
+        avoid="Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data. "
+        "Do not open the gate, scale the control plane or start a run.",
+    )
+
+
+def _members(poll: Poll) -> list[Machine]:
+    """Return the machines that probably vote: not one that is leaving, nor the newest while it is still starting."""
+    if not poll.snapshot.cluster.control_plane_initialized:
+        return []
+    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    newest = max(machines, key=lambda machine: machine.created_at, default=None)
+    joined = (m for m in machines if m.node and not (m.deleting_since or m.leaving or m.foreign))
+    return [m for m in joined if not (m is newest and may_be_starting(m, poll) and counts_as_down(m, poll))]
+
+
+def _is_down(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine's etcd member may be down. Disk pressure or a readiness gate does not stop it."""
+    if not counts_as_down(machine, poll):
+        return False
+    if is_hidden(machine):
+        return is_unreachable(poll.snapshot) or unchanged_for(machine, poll) >= BLIP
+    if is_unreachable(poll.snapshot):
+        return machine.node_ready is not Ready.TRUE or "Etcd" in machine.cause or bool(machine.updating)
+    if may_be_starting(machine, poll) and machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause:
+        return False  # etcd starts before the Node's network
+    return machine.node_ready is not Ready.TRUE or "Etcd" in machine.cause
+
+
+def _replicas(poll: Poll) -> int:
+    snapshot = poll.snapshot
+    wanted = sum(pool.replicas for pool in snapshot.pools_of(Scope.CONTROL_PLANE))
+    return wanted or snapshot.cluster.control_plane_replicas or len(snapshot.machines_of(Scope.CONTROL_PLANE))

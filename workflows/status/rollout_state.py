@@ -1,0 +1,133 @@
+"""The lines of `explain` that come from the machines and the run, not from a notice."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+
+from guards.core.gate.commands import describe_machines
+from guards.core.gate.plan import plan
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.core.rollout.decide import decide
+from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.tracking.completion import outdated, unfinished, waits_for
+from guards.core.rollout.tracking.connectivity import OUTAGE_LIMIT
+from guards.core.rollout.tracking.stall import timeout
+from guards.core.verdict import Wait
+from guards.core.wording import few
+from guards.parameters import Scope
+from workflows.live.advice import clauses
+from workflows.live.document import estimate
+from workflows.live.gate import exempt_deployments
+from workflows.live.insight import Insight, Step
+from workflows.live.progress import AT_REST, Phase, phase
+from workflows.live.replacements import describe, replacements_of
+from workflows.live.screen import about
+from workflows.live.situation import Situation
+
+MOST_CAUSES = 5
+"""The number of distinct machine states that are listed, and of clauses of each."""
+_AWAITED = {
+    "soak": "a soak time to end",
+    "check": "a health check",
+    "approval": "your approval",
+    "window": "a maintenance window",
+    "hook": "a hook",
+}
+
+
+def activity(now: Situation, notices: Sequence[Insight]) -> str:
+    """Return one sentence on what the rollout is doing while nothing is wrong."""
+    run = now.live
+    if run and run.in_queue:
+        return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
+    if run and run.phase == "Pending":
+        return f"Run {run.name} has not started yet"
+    if moving := _in_transition(now.poll):
+        watched = max(moving, key=lambda machine: bool(run) and machine.scope == now.ledger.progress_step)
+        return f"The rollout is in progress: {watched.name} is {phase(watched)}"
+    if wait := next(_waits(now), None):
+        return f"The rollout is waiting for {_AWAITED.get(wait.rule, 'its preconditions')}"
+    if any(each.rule == "back-off" for each in notices):
+        return "The rollout is waiting for a controller to retry"
+    if _unfinished_scopes(now.poll):
+        return "The rollout is in progress" if run else "The rollout is unfinished, and no run is active"
+    if replacements_of(now):
+        return "No machine is outdated, but the rollout is not complete"
+    if left_to_delete(now.poll.snapshot):
+        return "No run has anything to do: some machines must be deleted by hand"
+    total = sum(pool.replicas for pool in now.poll.pools)
+    exempt = ", not counting exempt pools" if exempt_deployments(now.poll.parameters) else ""
+    return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
+
+
+def _waits(now: Situation) -> Iterator[Wait]:
+    yield from (each for turn in plan(now.in_run_scope) for each in turn.waits)
+    yield from (each for each in now.poll.memory.waits if not each.before)
+
+
+def _in_transition(poll: Poll) -> list[Machine]:
+    return [machine for machine in poll.machines if phase(machine) not in AT_REST]
+
+
+def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Step]:
+    """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
+    failed = any(each.rule == "last-run" for each in problems)
+    moving = [m for m in _in_transition(now.poll) if not problems or failed or phase(m) is Phase.NOT_READY][:3]
+    if now.live and not (moving or problems) and any(each.rule != "approval" for each in list(_waits(now))[:1]):
+        yield Step("Nothing: the run continues by itself")
+    if moving:
+        which = few(machine.name for machine in moving)
+        yield Step(
+            f"Check {which}" if problems else f"Wait. To look at {which}", (describe_machines(now.poll, *moving),)
+        )
+
+
+def machine_lines(now: Situation) -> Iterator[str]:
+    """Yield the state of the machines in transition. Machines with the same message share their lines."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for machine in _in_transition(now.poll):
+        groups.setdefault((str(phase(machine)), waits_for(machine)), []).append(machine.name)
+    for (state, why), machines in list(groups.items())[:MOST_CAUSES]:
+        first, *more = clauses(why)[:MOST_CAUSES] or [""]
+        yield f"{few(machines)} {'is' if len(machines) == 1 else 'are'} {state}: {first}".removesuffix(": ")
+        yield from (f"{machines[0]}: {each}" for each in more)
+    if rest := [name for machines in list(groups.values())[MOST_CAUSES:] for name in machines]:
+        yield f"also not available: {few(rest)}"
+
+
+def facts(now: Situation) -> Iterator[str]:
+    """Yield the open replacements, the work that is left, and the active run's deadline."""
+    poll = now.poll
+    if now.live:
+        yield from (f"{describe(each)} [replacement]" for each in replacements_of(now) if each.departed_at)
+    for pool in poll.pools:
+        if old := outdated(poll.snapshot, pool):
+            yield f"{pool}: {len(old)} outdated ({few(machine.name for machine in old)})"
+        if (count := len(poll.snapshot.machines_in(pool))) != pool.replicas:
+            yield f"{pool}: {count} of {pool.replicas} machines exist"
+        yield from (f"{pool}: {each}" for each in pool.unknown)
+    yield from left_to_delete(poll.snapshot)
+    if now.live and now.watcher and now.ledger.progress_step in _unfinished_scopes(poll):
+        yield from _deadline(poll, Scope(now.ledger.progress_step))
+    if now.live and (left := estimate(now)):
+        yield f"About {about(timedelta(seconds=left.seconds))} left, based on {left.source.label}"
+
+
+def _unfinished_scopes(poll: Poll) -> list[Scope]:
+    return [scope for scope in poll.scopes_with_pools if unfinished(poll.snapshot, (scope,))]
+
+
+def _deadline(poll: Poll, scope: Scope) -> Iterator[str]:
+    """Yield when the active run last saw progress and when it will time out, unless a wait stops that clock."""
+    if poll.memory.waiting_since or decide(poll, scope).exit is not None:
+        return
+    progress, limit = timeout(poll, scope)
+    until = progress.at + limit
+    if unseen_since := poll.memory.outage_since:
+        until = min(until, unseen_since + OUTAGE_LIMIT)
+    yield f"The last progress was at {_clock(progress.at, poll)} ({progress.what})"
+    yield f"Without more progress, the run fails at {_clock(until, poll)}"
+
+
+def _clock(instant: datetime, poll: Poll) -> str:
+    return f"{instant + poll.snapshot.server_ahead:%H:%M:%S} UTC"
