@@ -123,7 +123,7 @@ def test_hook_does_not_run_again_until_a_revoked_permit_has_become_unusable():
     lab.run(until=lambda: lab.grants)
     lab.stop_run()
     revoked = lab.seconds
-    lab.rerun(until=lambda: len(lab.called(BEFORE)) == 2)
+    lab.rerun(until=lambda: len(lab.called(BEFORE)) == 2, scope="workers")
     assert lab.called(BEFORE)[1].started >= revoked + 39
 
 
