@@ -12,8 +12,8 @@ from unittest.mock import patch
 from guards.parameters import ASKED
 from guards.shared.check_specs import encode
 from guards.shared.naming import run_metadata
-from guards.simulator import LAB, Simulation
-from guards.simulator.records import Template
+from guards.simulator import LAB, Simulation, strict
+from guards.simulator.records import Pool, Template
 from tests.gate.harness import Abandoned
 from tests.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
 from tests.replicated.scenario import Scenario
@@ -48,6 +48,8 @@ class SlowCluster(Hooked):
         self.has_rounds, self.nudges, self.control_plane.in_place = settings.hooks, False, scenario.in_place
         self.admission.lag = settings.admission_lag
         self.admission.exempt |= {scenario.exempt} - {""}
+        if scenario.strict:
+            strict.enable(self, "*,!b" if scenario.exempt == "b" else "*")
         self.scenario = scenario
         self.pod: str | None = None
         """The name of the running step. None if no pod is running."""
@@ -87,6 +89,12 @@ class SlowCluster(Hooked):
             "repairAfter": f"{settings.repair_after:.0f}s",
         }
         return {name: value for name, value in values.items() if value}
+
+    def accepts(self, pool: Pool, replicas: int) -> bool:
+        """Return whether the API server admits this change of `replicas`."""
+        settings = self.scenario.settings
+        held = self.scenario.strict and pool is not self.control_plane
+        return not held or strict.accepts(self, pool, replicas, 1 if settings.hooks else settings.budget)
 
     def announce(self, event: str) -> None:
         for listener in self.listeners:

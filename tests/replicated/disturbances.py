@@ -273,6 +273,7 @@ class Disturber:
             for pool in pools
             if 0 < (replicas := 3 if pool.name == "cp" else pool.replicas - 1) < pool.replicas
             and pool.name != scenario.exempt
+            and self.cluster.accepts(pool, replicas)
             and (pool.name not in scenario.storage_pools or pool.replicas - replicas <= spare)
         ]
         return self._scale(*random.choice(options)) if options else None

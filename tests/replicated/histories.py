@@ -3,7 +3,19 @@
 from dataclasses import replace
 
 from tests.replicated.model import violations
-from tests.replicated.model.facts import Copy, Departure, Grant, History, Machine, Pool, Run, Settings, State
+from tests.replicated.model.facts import (
+    Action,
+    Copy,
+    Departure,
+    Grant,
+    History,
+    HookCall,
+    Machine,
+    Pool,
+    Run,
+    Settings,
+    State,
+)
 
 LAG, STABLE = 30, 60
 
@@ -49,9 +61,17 @@ class Script:
         self.history.grants.append(Grant(self.now, self.state, names, self.state.pools["w"].spec))
         return self.history.grants[-1]
 
-    def remove(self, *names: str, permit: Grant | None = None) -> None:
+    def type(self, command: str, message: str, **effects) -> Action:
+        self.history.actions.append(Action(self.now, self.state, command, f"{message}: {command}", **effects))
+        return self.history.actions[-1]
+
+    def hook(self, phase: str, machine: str, **fields) -> None:
+        self.history.hook_calls.append(HookCall(phase, machine, self.now, self.now + 1, **{"ok": True} | fields))
+        self.wait(2)
+
+    def remove(self, *names: str, permit: Grant | None = None, action: Action | None = None) -> None:
         self.wait(1)
-        self.history.departures.append(Departure(self.now, self.state, names, permit))
+        self.history.departures.append(Departure(self.now, self.state, names, permit, action=action))
         volume = tuple(Copy(None, copy.host) if copy.host in names else copy for copy in self.state.volumes[0])
         self.change(machines={k: v for k, v in self.state.machines.items() if k not in names}, volumes=(volume,))
         self.wait(1)
@@ -63,11 +83,13 @@ class Script:
     def create(self, name: str, **fields) -> None:
         starting = {"had_node": False, "was_ready": False, "available": False, "outdated": False}
         starting |= {"created": self.now, "down_since": self.now, "not_ready_since": self.now}
-        self.change(machines=self.state.machines | {name: Machine(name, "w", "new", **starting | fields)})
+        self.change(
+            machines=self.state.machines | {name: Machine(name, name.partition("-")[0], "new", **starting | fields)}
+        )
         self.wait(100)
 
     def start(self, name: str) -> None:
-        """Create a worker, let it become available, and begin to rebuild a missing copy on it."""
+        """Create a machine, let it become available, and begin to rebuild a missing copy on it."""
         self.create(name)
         self.machine(name, had_node=True, was_ready=True, available=True, down_since=None, not_ready_since=None)
         self.change(volumes=(tuple(replace(copy, host=copy.host or name) for copy in self.state.volumes[0]),))

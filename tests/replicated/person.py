@@ -208,6 +208,10 @@ class Operator:
         return False
 
     def _scale(self, pool: Pool, replicas: int) -> bool:
+        if not self._cluster.accepts(pool, replicas):
+            command, state = f"set replicas of {pool.name} to {replicas}", self._history.states[-1]
+            self._history.actions.append(Action(self._cluster.seconds, state, command, "", "the API server rejects it"))
+            return True
         self._cluster.change(pool.name, replicas=replicas)
         return self._did(f"sets replicas of {pool.name} to {replicas}")
 

@@ -255,7 +255,8 @@ class Recorder:
         gated = machine if owner is cluster.control_plane else owner
         if machine.name in self.deleted_by_hand:
             return None
-        if gated is owner and owner.replicas >= min(self._set_replicas[owner.uid], machine.pool.replicas):
+        free = math.inf if cluster.scenario.strict else machine.pool.replicas
+        if gated is owner and owner.replicas >= min(self._set_replicas[owner.uid], free):
             return None
         status = cluster.admission.cached.status or {}
         overrides = status.get("overrides") or {}

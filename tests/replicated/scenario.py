@@ -45,6 +45,8 @@ class Scenario:
     """Whether the control plane is updated in place."""
     exempt: str
     """The pool that is not gated, if any."""
+    strict: bool
+    """Whether `protect: strict` holds the scale-downs of workers."""
     changed: tuple[str, ...]
     """The pools that the first commit changes."""
     upgrade: bool
@@ -89,6 +91,7 @@ class Scenario:
             f"approval {self.approval}": self.approval, f"exempt pool {self.exempt}": self.exempt,
             f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
             f"{self.control_planes} control-plane machines": True, "back-off": self.back_off,
+            "protect: strict": self.strict,
         }  # fmt: skip
         return [name for name, value in used.items() if value]
 
@@ -115,6 +118,7 @@ def draw(seed: int) -> Scenario:
         provider=provider,
         in_place=provider == "talos-community" and "cp" in changed and random.random() < 0.7,
         exempt=exempt,
+        strict=settings.guarded and Random(f"strict {seed}").random() < 0.4,
         changed=changed,
         upgrade=upgrade,
         bad=bad if random.random() < 0.3 else None,

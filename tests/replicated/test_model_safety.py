@@ -176,3 +176,31 @@ def test_safety_checker_flags_a_machine_removal_that_starts_well_after_the_run_w
     script.wait(age)
     script.remove("w-1", permit=permit)
     assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("budget", "kinds"), [(2, {"overlap"}), (3, set())])
+def test_budget_is_the_number_of_replacements_that_may_be_open(budget: int, kinds: set[str]) -> None:
+    script = Script(soak=6000, budget=budget)
+    script.replace("w-1", "w-4")
+    script.replace("w-2", "w-5")
+    script.grant("w-3")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("members", "kinds"), [(3, {"etcd-overlap"}), (5, set())])
+def test_open_control_plane_replacements_never_exceed_what_etcd_tolerates(members: int, kinds: set[str]) -> None:
+    script = Script(soak=6000, budget=3)
+    script.pool("cp", replicas=members)
+    script.replace("cp-1", "cp-4")
+    script.grant("cp-2")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("broken", "kinds"), [(False, {"outside-window"}), (True, set())])
+def test_only_a_broken_machine_gets_a_permit_outside_the_windows(broken: bool, kinds: set[str]) -> None:
+    script = Script(closed=(0, 9000))
+    if broken:
+        script.fail("w-3")
+    script.wait(600)
+    script.grant("w-3")
+    assert script.unsafe() == kinds

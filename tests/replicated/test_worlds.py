@@ -18,7 +18,7 @@ CHECKED = Settings(stable_for=30, source_lag=20)
 SMALL = replace(
     draw(0).undisturbed(), settings=CHECKED, control_planes=3, workers={"a": 2}, provider="talos", in_place=False,
     exempt="", changed=("a",), upgrade=False, storage_pools=("a",), copies=2, rebuild=200, approval="", reaction=30,
-    back_off=False, fast_controllers=True, request_time=(0.1, 0.4), reverts=True,
+    back_off=False, fast_controllers=True, request_time=(0.1, 0.4), reverts=True, strict=False,
 )  # fmt: skip
 REPAIRING = replace(SMALL, settings=replace(CHECKED, repair_after=240, skip_for_repair=True))
 RARE = {
