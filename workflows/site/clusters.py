@@ -208,7 +208,8 @@ def _known_protection(given: object) -> object:
     return given
 
 
-Protect = Annotated[bool | Literal["strict"], BeforeValidator(_known_protection)]
+_Strict = Annotated[Literal["strict"], WithJsonSchema({"type": "string", "enum": ["strict"]})]
+Protect = Annotated[bool | _Strict, BeforeValidator(_known_protection)]
 
 OF_RUNS: JsonDict = {"propertyNames": {"enum": list(OF_THE_SITE)}}
 
