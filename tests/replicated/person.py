@@ -24,6 +24,7 @@ SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"if its host is lost, set replicas of \w+ ([\w-]+) to (\d+)")
+WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
 NO_HOST = re.compile(r"wait\w* for (infrastructure|a host)")
 
 
@@ -136,7 +137,7 @@ class Operator:
         if moment != self._explained[0]:
             self._explained = moment, self._terminal.run(f"capi-rollout explain {CLUSTER}").text
             self._recorder.note(f"$ capi-rollout explain\n{self._explained[1]}")
-        return self._explained[1]
+        return WARNINGS.sub("", self._explained[1])
 
     def _remedies(self) -> Iterator[Remedy]:
         for message in self._messages():
@@ -261,10 +262,14 @@ class Operator:
         self._history.actions.append(action)
         self.submitted_by += [action] * (len(terminal.submitted) - queued)
         for following in commands_in(output.text):
-            needed = following.rank is Rank.ROUTINE or (machine and not before.machines[machine.name].first_in_line)
+            needed = following.rank is Rank.ROUTINE or (machine and not self._is_surely_next(machine))
             if following.rank <= Rank.CAUSE and needed and not output.exit:
                 self._type(following)
         return True
+
+    def _is_surely_next(self, machine: MachineRecord) -> bool:
+        """Return whether the operator sees that the controller needs no `delete-machine` annotation."""
+        return self._cluster.scenario.patient and self._history.states[-1].machines[machine.name].first_in_line
 
     def _etcd_allows(self, machine: MachineRecord, printed: Printed) -> bool:
         """Check etcd before a control-plane machine goes, if the message says how."""

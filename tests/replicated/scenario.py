@@ -97,6 +97,15 @@ class Scenario:
 
 
 def draw(seed: int) -> Scenario:
+    scenario, random = _draw(seed), Random(f"revert {seed}")
+    if scenario.exempt or random.random() > 0.06:
+        return scenario
+    # Rare by chance alone: a revert outdates the finished control plane while a new worker has failed.
+    bad = "a", random.choice(("degraded", *scenario.bad_specs()))
+    return replace(scenario, changed=("cp", *scenario.workers), upgrade=False, bad=bad, reverts=True)
+
+
+def _draw(seed: int) -> Scenario:
     random = Random(f"replicated {seed}")
     workers = random.choice(({"a": 2}, {"a": 2}, {"a": 3}, {"a": 1, "b": 1}, {"a": 2, "b": 1}, {"a": 2, "b": 1}))
     control_planes = 5 if random.random() < 0.04 else 3

@@ -14,10 +14,12 @@ from itertools import pairwise
 
 from tests.replicated.model.exceptions import is_successor
 from tests.replicated.model.facts import Action, Finding, History, Interval, Machine, Run, State
+from tests.replicated.model.hooks import BEFORE
 from tests.replicated.model.progress import over_budget
 from tests.replicated.model.replacements import Replacement
 
 TWO_MINUTES = 120
+HOOK_REPEATS = 2
 REVOKED_PERMIT, AFTER_UPDATE = 40, 90
 """The documented seconds for which a revoked permit, and a machine after its in-place update, count as unavailable."""
 OVER_BUDGET = "G2: no run starts while more machines are unavailable than the budget allows"
@@ -97,6 +99,9 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
         excuse = _reason_to_ask(state.machines[name], state, replacements)
         if not (excuse or state.machines[name].available) and over_budget(state, history):
             excuse = OVER_BUDGET
+        prepared = [each for each in history.hook_calls if (each.phase, each.machine) == (BEFORE, name) and each.ok]
+        if not excuse and "[hook]" in action.message and len(prepared) > HOOK_REPEATS:
+            excuse = "rule 5: beforeMachine was repeated twice"
         yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
     if action.closed or action.dropped_hooks:
         last = {call.machine: call.ok for call in history.hook_calls if call.ended <= action.at}
