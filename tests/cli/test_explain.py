@@ -8,11 +8,13 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
+from guards.kube.permits import LAGGING
 from guards.simulator import faults, permits
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.cli.guarded import CHECKS, apply, supervise
 from tests.status.ended import finish
 from tests.status.world import RUN, put, run
+from workflows.live.mode import Liveness, Proof
 
 pytestmark = pytest.mark.thorough
 
@@ -133,6 +135,24 @@ def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforc
         assert [each["rule"] for each in lab.document(verb)["gate"]["pending"]] == [rule]
     opened = lab.cli("gate", "open", "--machine", lab.outdated(FIRST)[0], "--reason", "x", "--dry-run")
     assert f"[{rule}]" in opened.stderr
+
+
+def test_explain_does_not_promise_that_a_failing_check_recovers(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    supervise(lab, 2)
+    text = lab.cli("explain").stdout
+    assert ("continues by itself" in text, "repair what it reports" in text) == (False, True)
+
+
+@pytest.mark.parametrize(("seconds", "state"), [(0, "unverified"), (300, "down")])
+def test_policy_that_lags_behind_the_rollout_permit_is_down_only_if_no_run_is_writing(
+    lab: Enforced, monkeypatch: pytest.MonkeyPatch, seconds: int, state: str
+) -> None:
+    lab.commit(FIRST)
+    supervise(lab, 2)
+    lab.person.advance(seconds)
+    monkeypatch.setattr("workflows.live.situation.prove", lambda *_: Proof(Liveness.DOWN, LAGGING))
+    assert lab.document("status")["gate"]["state"] == state
 
 
 def test_gate_open_warns_of_every_hold_that_it_overrides(lab: Enforced) -> None:

@@ -4,11 +4,13 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.gate.commands import describe_machines
+from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.plan import plan
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules.exemptions import left_to_delete
+from guards.core.rollout.tracking.attention import may_need_a_person
 from guards.core.rollout.tracking.completion import outdated, unfinished, waits_for
 from guards.core.rollout.tracking.connectivity import OUTAGE_LIMIT
 from guards.core.rollout.tracking.stall import timeout
@@ -73,8 +75,11 @@ def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Step]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
     failed = any(each.rule == "last-run" for each in problems)
     moving = [m for m in _in_transition(now.poll) if not problems or failed or phase(m) is Phase.NOT_READY][:3]
-    if now.live and not (moving or problems) and any(each.rule != "approval" for each in list(_waits(now))[:1]):
-        yield Step("Nothing: the run continues by itself")
+    if now.live and not (moving or problems) and (wait := next(_waits(now), None)):
+        if is_failing(wait):
+            yield Step("Wait if the check will recover by itself, or else repair what it reports")
+        elif not may_need_a_person(wait):
+            yield Step("Nothing: the run continues by itself")
     if moving:
         which = few(machine.name for machine in moving)
         yield Step(
