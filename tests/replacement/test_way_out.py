@@ -23,7 +23,8 @@ def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_
         lab.check()
     lab.on_ready("w-3", faults.pressure, lab, "w-3", delay=3)
     failed = lab.run(**settings)
-    assert "revert or correct the last change to MachineDeployment w" in failed.sentence
+    for text in (failed.logged("deadlock"), failed.sentence):
+        assert "revert or correct the last change to MachineDeployment w" in text
     lab.revert("cp")
     lab.revert("w")
     lab.advance(30)
