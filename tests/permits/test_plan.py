@@ -2,8 +2,9 @@
 
 import pytest
 
-from guards.core.gate.plan import Turn, current_sets, dead_end, has_repairs, has_work, plan, wanted
+from guards.core.gate.plan import Turn, current_sets, plan, wanted
 from guards.core.replacements import Departure
+from guards.core.rollout.rules.outlook import dead_end, has_repairs, has_work
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
 from tests.core.builders import CP, WORKERS

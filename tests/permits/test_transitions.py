@@ -4,9 +4,10 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.transitions import granted, narrowed, next_deadline, replacement_events, revoked
+from guards.core.gate.transitions import granted, narrowed, next_deadline, revoked
 from guards.core.history import ReplacementChanged
 from guards.core.replacements import Records
+from guards.core.rollout.messages.machine_events import replacement_events
 from tests.core.builders import NOON, after
 from tests.permits.polls import OLD, cases, make_poll, permit, record
 

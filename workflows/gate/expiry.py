@@ -3,8 +3,8 @@
 from dataclasses import replace
 from datetime import datetime
 
+from guards.core.explain.retries import longest_delay
 from guards.core.gate.commands import DOCTOR
-from guards.core.gate.conditions.retries import longest_delay
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.model import Snapshot
 from guards.core.permits import Gate

@@ -4,9 +4,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.history import Event, MachineChanged, Started, State, Waiting
+from guards.core.gate.machines.tracking import tracked
+from guards.core.history import Event, MachineChanged, ReplacementChanged, Started, State, Waiting
 from guards.core.model import Machine
 from guards.core.poll import Poll, seen_available
+from guards.core.replacements import Records
 from guards.core.rollout.tracking.completion import waits_for
 from guards.core.rollout.tracking.connectivity import counts_as_ready, explained_by_outage
 from guards.core.rollout.tracking.replacements import is_new
@@ -76,3 +78,15 @@ def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[
             yield MachineChanged(at, name, now.state, now.scope, now.pool, *times)
         if now.reason != ("" if moved or was is None else was.reason):
             yield Waiting(at, name, now.reason)
+
+
+def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[ReplacementChanged]:
+    """Yield an event for each machine replacement that started or finished between `before` and `after`.
+
+    Unused permits are reported by separate events.
+    """
+    old, new = ({r.name: r for r in each.replacements if r.departed_at} for each in (before, after))
+    latest = {record.name: record for record in tracked(poll).replacements}
+    for name in sorted(old.keys() ^ new.keys()):
+        record = new.get(name) or latest.get(name) or old[name]
+        yield ReplacementChanged(poll.now, name in new, name, record.pool, str(record.cause), record.successor)
