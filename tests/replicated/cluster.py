@@ -34,6 +34,9 @@ class SlowCluster(Hooked):
         timings, settings = SLOW if scenario.slow_hardware else LAB, scenario.settings
         self.by_person = False
         """True during a request of the operator, which is instant and needs no permission."""
+        self.changes = 0
+        """The number of writes to objects other than Leases and Events."""
+        self._rbac: dict[tuple[str, ...], bool] = {}
         hooks = ALL if scenario.seed % 3 == 0 else {phase: ALL[phase] for phase in (BEFORE, AFTER)}
         super().__init__(
             hooks={"": hooks} if settings.hooks else {},
@@ -100,6 +103,10 @@ class SlowCluster(Hooked):
         for listener in self.listeners:
             listener(event)
 
+    def touch(self, record) -> None:
+        self.changes += record.kind not in ("Lease", "Event")
+        super().touch(record)
+
     def end_pod(self, fate: type[BaseException]) -> None:
         self.fate = fate
         self.announce("pod-lost")
@@ -132,7 +139,9 @@ class SlowCluster(Hooked):
         """Leave the hooks to the independent model."""
 
     def _permitted(self, *request: str) -> bool:
-        return self.by_person or super()._permitted(*request)
+        if request not in self._rbac:
+            self._rbac[request] = super()._permitted(*request)
+        return self.by_person or self._rbac[request]
 
     def _call(self) -> None:
         if not self.by_person:

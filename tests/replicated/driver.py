@@ -49,7 +49,7 @@ class World:
         while not cluster.over and len(self.history.runs) < MAX_RUNS and not self._is_done():
             cluster.advance(self.scenario.reaction, lambda: bool(queue))
             if queue:
-                self._supervise(queue.pop(0), self.operator.submitted_by.pop(0))
+                self._supervise(queue.pop(0), self.operator.typist.submitted_by.pop(0))
 
     def _commit(self) -> None:
         cluster, scenario = self.cluster, self.scenario

@@ -6,12 +6,12 @@ They look at the hardware or the storage only where a message tells them to, suc
 import math
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from guards.simulator.records import MachineRecord, Pool
-from tests.replicated.advice import Printed, Rank, commands_in
+from tests.replicated.advice import Rank, commands_in
 from tests.replicated.cluster import TIMEOUT
 from tests.replicated.disturbances import CLUSTER, Disturber
 from tests.replicated.model.facts import Action
@@ -19,6 +19,7 @@ from tests.replicated.model.way_out import names
 from tests.replicated.recorder import Recorder
 from tests.replicated.repository import Repository
 from tests.replicated.terminal import Terminal
+from tests.replicated.typist import Typist
 
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
@@ -45,7 +46,7 @@ class Operator:
         self._situation = self._acted = 0.0
         self._explained: tuple[object, str] = (None, "")
         self._scale_later: dict[str, int] = {}
-        self.submitted_by: list[Action] = []
+        self.typist = Typist(recorder, terminal)
         self.remedies: list[str] = []
 
     @property
@@ -143,7 +144,7 @@ class Operator:
         for message in self._messages():
             yield from self._in_prose(message)
             for printed in commands_in(message):
-                yield Remedy(printed.rank, printed.command, message, partial(self._type, printed))
+                yield Remedy(printed.rank, printed.command, message, partial(self.typist.type, printed))
 
     def _in_prose(self, message: str) -> Iterator[Remedy]:
         cluster = self._cluster
@@ -232,68 +233,3 @@ class Operator:
         self._recorder.deleted_by_hand.add(machine.name)
         faults.delete(cluster, machine.name)
         return self._did(f"deletes {machine.name}, whose host is lost")
-
-    # Printed commands
-
-    def _type(self, printed: Printed) -> bool:
-        cluster, terminal, command = self._cluster, self._terminal, printed.command
-        target = re.search(r"(?:delete machine|--machine) (\S+)", command)
-        machine = target and cluster.machine(target[1])
-        if (" submit " in command and terminal.submitted) or (machine and not self._etcd_allows(machine, printed)):
-            return False
-        if machine and printed.rank is Rank.DELETE:
-            self._recorder.deleted_by_hand.add(machine.name)
-        if " approve " in command:
-            cluster.announce("approval")
-        before, records, queued = self._history.states[-1], self._records(), len(terminal.submitted)
-        typed = re.sub(r"\bREASON\b", "stuck", command)
-        output = terminal.run(typed)
-        if output.exit and "rerun with --yes" in output.text:  # the question that a terminal would ask
-            output = terminal.run(f"{typed} --yes")
-        self._recorder.note(f"OPERATOR reads: {printed.message}\n$ {typed}\n{output.text}".strip())
-        action = Action(cluster.seconds, before, command, printed.message, output.text if output.exit else "")
-        if not output.exit:
-            action = replace(
-                action, overrides=self._overridden(command, machine), **_discarded(records, self._records())
-            )
-            if machine:
-                key = machine.owner if printed.rank is Rank.OVERRIDE and machine.pool.name != "cp" else machine
-                self._recorder.ordered[key.name] = action
-        self._history.actions.append(action)
-        self.submitted_by += [action] * (len(terminal.submitted) - queued)
-        for following in commands_in(output.text):
-            needed = following.rank is Rank.ROUTINE or (machine and not self._is_surely_next(machine))
-            if following.rank <= Rank.CAUSE and needed and not output.exit:
-                self._type(following)
-        return True
-
-    def _is_surely_next(self, machine: MachineRecord) -> bool:
-        """Return whether the operator sees that the controller needs no `delete-machine` annotation."""
-        return self._cluster.scenario.patient and self._history.states[-1].machines[machine.name].first_in_line
-
-    def _etcd_allows(self, machine: MachineRecord, printed: Printed) -> bool:
-        """Check etcd before a control-plane machine goes, if the message says how."""
-        if machine.pool is not self._cluster.control_plane or "talosctl" not in printed.message:
-            return True
-        etcd = self._cluster.etcd
-        others = [member for member in etcd.members if member.machine is not machine]
-        return all(member.up for member in others) and 2 * len(others) > len(etcd.members)
-
-    def _overridden(self, command: str, machine: MachineRecord | None) -> tuple[str, ...]:
-        machines = self._history.states[-1].machines
-        if pool := re.search(r"gate open .*--pool (\S+)", command):
-            return tuple(name for name, each in machines.items() if each.pool == pool[1] and each.outdated)
-        return (machine.name,) if machine and machine.name in machines else ()
-
-    def _records(self) -> dict[str, dict]:
-        return permits.status(self._cluster).get("replacements") or {}
-
-
-def _discarded(before: dict[str, dict], after: dict[str, dict]) -> dict[str, tuple]:
-    """Return the fields of an Action that say which hooks and records it removed from the RolloutPermit."""
-
-    def pending(records: dict[str, dict]) -> set[str]:
-        return {each["machine"] for record in records.values() for each in record.get("pending") or ()}
-
-    closed = tuple((name, record.get("successor", "")) for name, record in before.items() if name not in after)
-    return {"dropped_hooks": tuple(sorted(pending(before) - pending(after))), "closed": closed}

@@ -34,7 +34,7 @@ class Recorder:
         hosts = [machine.name for machine in cluster.machines() if machine.pool.name in scenario.storage_pools]
         self._storage = Storage(hosts, scenario.copies, scenario.rebuild, scenario.replenish_after)
         self._storage_due = math.inf
-        self._version = self._revisions = 0
+        self._changes = self._revisions = 0
         self._set_replicas: dict[str, int] = {}
         self._templates: dict[str, Template] = {}
         self._updates: dict[str, int] = {}
@@ -48,7 +48,7 @@ class Recorder:
             cluster.check(
                 self._check_passes, stable_seconds=settings.stable_for, skip_for_repair=settings.skip_for_repair
             )
-        cluster.each_event.append(lambda: cluster.version == self._version or self.observe())
+        cluster.each_event.append(lambda: cluster.changes == self._changes or self.observe())
         cluster.listeners.append(self._on_event)
         self.observe()
 
@@ -94,7 +94,7 @@ class Recorder:
         Call this explicitly after a change that alters no API object.
         """
         cluster, states = self.cluster, self.history.states
-        self._version = cluster.version
+        self._changes = cluster.changes
         updated = self._apply_specs()
         state = self._state(states[-1].machines if states else {})
         if states:

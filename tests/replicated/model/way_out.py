@@ -63,7 +63,10 @@ def _idle_times(run: Run, history: History) -> Iterator[tuple[State, Interval]]:
     end = history.ended if run.ended is None else run.ended
     busy = [*history.pending, *history.halts, *history.pod_gaps]
     busy += [Interval(call.started, call.ended) for call in history.hook_calls]
-    busy += [Interval(*history.settings.closed)] if history.settings.closed else []
+    if closed := history.settings.closed:  # a run waits earlier if the rest of the window is too short
+        busy.append(
+            Interval(min([closed[0], *(each.at for each in history.log if "[window]" in each.text)]), closed[1])
+        )
     edges = {state.at for state in history.states} | {at for each in busy for at in (each.start, each.end)}
     for start, stop in pairwise(sorted({run.started, end} | {at for at in edges if run.started < at < end})):
         if stop - start > TWO_MINUTES and not any(each.start <= start < each.end for each in busy):
