@@ -10,12 +10,6 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
 
 DOCTOR = "capi-rollout doctor"
-_CONTROLLERS = {
-    "MachineDeployment": ("capi-system", "capi-controller-manager"),
-    "KubeadmControlPlane": ("capi-kubeadm-control-plane-system", "capi-kubeadm-control-plane-controller-manager"),
-    "TalosControlPlane": ("cacppt-system", "cacppt-controller-manager"),
-}
-"""Kind of pool -> namespace and name of its controller's Deployment in a default installation."""
 
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
@@ -43,17 +37,6 @@ def override(poll: Poll, machine: Machine) -> str:
 def nudge(poll: Poll, pool: Pool) -> str:
     """Return a kubectl command that annotates the pool, which ends its controller's back-off."""
     return kubectl(poll, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
-
-
-def controller_log(pool: Pool) -> str:
-    """Return the kubectl command that prints the log of the pool's controller.
-
-    If that controller is not known, the command lists the Deployments of all Cluster API providers.
-    """
-    if pool.kind not in _CONTROLLERS:
-        return "kubectl get deployments -A -l cluster.x-k8s.io/provider"
-    namespace, name = _CONTROLLERS[pool.kind]
-    return f"kubectl -n {namespace} logs deployment/{name} --since=20m"
 
 
 def mark(poll: Poll, machine: str) -> str:
