@@ -137,6 +137,19 @@ def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforc
     assert f"[{rule}]" in opened.stderr
 
 
+def test_explain_repeats_the_remedies_of_a_failed_run_although_a_new_run_would_have_work(
+    lab: Enforced, tmp_path: Path
+) -> None:
+    lab.commit(FIRST, SECOND)
+    faults.hang(lab.person, f"{FIRST}-4")
+    finish(lab.person, tmp_path, enforce="true", workersTimeout="15m", workerOrder=FIRST)
+    faults.not_ready(lab.person, f"{SECOND}-1")
+    apply(lab, maxConcurrentUnavailable="3", stuckAfter="3h")
+    lab.person.advance(900)
+    assert "" in [each["rule"] for each in lab.document("status")["gate"]["pending"]]
+    assert f"revert or correct the last change to MachineDeployment {FIRST}" in lab.cli("explain").stdout
+
+
 def test_explain_does_not_promise_that_a_failing_check_recovers(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervise(lab, 2)

@@ -108,7 +108,7 @@ def _after_a_failure(now: Situation, failure: Failure) -> tuple[Step, ...]:
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return (Step("Find the cause and fix it", look),)
     can_move = any(turn.allowed or turn.waits for turn in plan(now.poll))
-    return () if can_move else remedy_steps(now.poll)
+    return tuple(step for step in remedy_steps(now.poll) if not (can_move and step.last_resort))
 
 
 def refused(now: Situation) -> Iterator[Insight]:

@@ -39,7 +39,8 @@ def explanation(now: Situation) -> Explanation:
         steps = _in_order([step for each in found for step in each.steps], to_look_at(now, problems))
     advised, last = ([step for step in steps if step.last_resort is kind] for kind in (False, True))
     avoid = (clause for each in urgent or problems for clause in clauses(each.avoid))
-    details = [line for each in found for line in _details_of(each)]
+    shown = [each for each in found if not (urgent and each.level is Level.INFO and each.rule == "G4")]
+    details = [line for each in shown for line in _details_of(each)]
     details = [each for each in (*details, *machine_lines(now), *facts(now)) if _bare(each) != _bare(headline)]
     lines = [
         _sentence(headline),
