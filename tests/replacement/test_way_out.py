@@ -45,6 +45,19 @@ def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budge
     assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
 
 
+def test_run_asks_for_the_control_planes_approval_although_a_failed_worker_waits_for_it_too():
+    lab, settings = Lab("w"), {"pollInterval": "2m", "maxConcurrentUnavailable": "2"}
+    lab.on_ready("w-4", faults.pressure, lab, "w-4", delay=3)
+    assert lab.run(**settings).exit == 4
+    lab.revert("w")
+    lab.commit("cp")
+    lab.advance(30)
+    run = lab.run(**settings, **canary(afterFirstMachine=True))
+    while run.suspension:
+        run.resume()
+    run.succeeded()
+
+
 @pytest.mark.parametrize("budget", ["2", "3"])
 def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_of_the_first(budget):
     lab = Lab("cp")
@@ -82,7 +95,7 @@ def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destr
     run = lab.run(120, scope="control-plane", **SETTINGS | {"pollInterval": poll_interval})
     (page,) = (each.text for each in lab.urgent)
     assert "cp-1 is held" in page
-    assert "the replacement of w-3 by w-5 waits for w-5" in page
+    assert "the replacement of w-3 by w-5 is open, and waits for w-5" in page
     assert page.index("set replicas of MachineDeployment w to 1") < page.index("patch rolloutpermit")
     assert "gate open" not in page
     assert run.logged("deadlock")
