@@ -54,6 +54,25 @@ def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new
 
 
 @pytest.mark.deep
+def test_revert_of_both_scopes_converges_although_the_failed_workers_replacement_is_open(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 3, WEB: 2}, layout=KUBEADM, settings={"soak": "20s"})
+    founders = lab.machines(WEB)
+    lab.commit(1, CP, WEB)
+    run = lab.submit()
+    lab.until(run, "a new worker", lambda: lab.available(WEB, 1), 900)
+    (bad,) = set(lab.machines(WEB)) - set(founders)
+    set_node_condition(lab, bad, "DiskPressure", "True")
+    lab.printed(run, rf"revert or correct the last change to MachineDeployment {WEB}.*\[deadlock\]")
+    lab.argo("stop", run)
+
+    lab.commit(0, CP, WEB)
+    lab.finish(lab.submit())
+    assert lab.seen.violations(order=[CP, WEB, CP]) == []
+    assert lab.seen.departures[4].machine == bad
+    assert (lab.available(CP, 0), lab.available(WEB, 0), len(lab.seen.departures)) == (3, 2, 8)
+
+
+@pytest.mark.deep
 def test_control_plane_rollout_does_not_start_while_a_worker_is_draining(new_lab: NewLab) -> None:
     """The commit keeps the Kubernetes version, so Cluster API creates the replacement worker without waiting for the
     control plane.
