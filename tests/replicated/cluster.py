@@ -9,6 +9,7 @@ from random import Random
 from types import SimpleNamespace
 from unittest.mock import patch
 
+from guards.exits import RETRIED
 from guards.parameters import ASKED
 from guards.shared.check_specs import encode
 from guards.shared.naming import run_metadata
@@ -202,6 +203,12 @@ class Workflow(HookedRun):
     @property
     def stopping(self) -> bool:
         return "shutdown" in self.spec
+
+    @property
+    def ending(self) -> bool:
+        """Whether the run's result is settled, and only its rounds or its exit hook remain."""
+        failed = self.cluster.pod is None and bool(self.steps) and self.steps[-1][1].exit not in (0, *RETRIED)
+        return failed or self.exit is not None or self.stopping
 
     @property
     def asks_approval(self) -> bool:

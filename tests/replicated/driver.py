@@ -65,7 +65,7 @@ class World:
         """Let the operator look, and end the simulation once nothing more can happen."""
         cluster, operator = self.cluster, self.operator
         run = cluster.active_run
-        if self.history.attended and (run is None or (run.exit is None and not run.stopping)) and not self._is_done():
+        if self.history.attended and (run is None or not run.ending) and not self._is_done():
             operator.look()
         if self.history.attended:
             longest = TIMEOUT + LONGEST_BACK_OFF + GRACE if run else operator.patience

@@ -57,8 +57,9 @@ class Operator:
         start, end = self._history.settings.closed or (math.inf, 0)
         window = end if start - TIMEOUT - 300 <= self._cluster.seconds else 0
         hook = self._cluster.calls[-1].started if self._cluster.calls else 0
+        run = self._history.runs[-1].started if self._history.runs else 0
         return self._cluster.seconds - max(
-            self._history.states[-1].at, self._acted, self._disturber.last_event, window, hook
+            self._history.states[-1].at, self._acted, self._disturber.last_event, window, hook, run
         )
 
     @property
@@ -158,14 +159,15 @@ class Operator:
             for each in cluster.machines()
             if not each.available() and not each.deleted and names(message, each.name)
         ]
-        for machine in down if failed and NO_HOST.search(message) else ():
+        stuck = failed or "[deadlock]" in message or BAD_COMMIT.search(message)
+        for machine in down if stuck and NO_HOST.search(message) else ():
             yield Remedy(Rank.CAUSE, "scale a lost host away", message, partial(self._lose, machine.pool.name))
         new = [each for each in down if each.up_to_date and self._is_new(each) and each.server]
         for name in BAD_COMMIT.findall(message) or [each.pool.name for each in new if failed]:
             yield Remedy(Rank.CAUSE, "revert or correct a commit", message, partial(self._undo, name))
         if "[scale-down]" in message:
             yield Remedy(Rank.CAUSE, "postpone a scale-down", message, partial(self._postpone, message))
-        for machine in down if failed or "[deadlock]" in message else ():
+        for machine in down if stuck else ():
             yield Remedy(Rank.REPAIR, f"repair {machine.name}", message, partial(self._repair, machine))
 
     def _is_new(self, machine: MachineRecord) -> bool:
