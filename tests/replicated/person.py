@@ -45,6 +45,8 @@ class Operator:
         self._tried: set[str] = set()
         self._situation = self._acted = 0.0
         self._explained: tuple[object, str] = (None, "")
+        self._then: list[Printed] = []
+        """The `submit` that the last remedy's message asked for afterwards."""
         self._scale_later: dict[str, int] = {}
         self.typist = Typist(recorder, terminal)
         self.remedies: list[str] = []
@@ -90,6 +92,10 @@ class Operator:
     def _after(self, remedy: Remedy) -> None:
         self._acted = self._cluster.seconds
         self.remedies.append(remedy.name)
+        if remedy.rank is Rank.RUN:
+            self._then = []
+        elif "and then:" in remedy.message and not self._cluster.active_run:
+            self._then = [each for each in commands_in(remedy.message) if " submit " in each.command][:1]
         if remedy.rank not in (Rank.ROUTINE, Rank.RUN):
             self._disturber.stopped = True
         again = " approve " if remedy.rank is Rank.RUN else " submit "
@@ -146,6 +152,8 @@ class Operator:
             yield from self._in_prose(message)
             for printed in commands_in(message):
                 yield Remedy(printed.rank, printed.command, message, partial(self.typist.type, printed))
+        for printed in self._then:
+            yield Remedy(printed.rank, printed.command, printed.message, partial(self.typist.type, printed))
 
     def _in_prose(self, message: str) -> Iterator[Remedy]:
         cluster = self._cluster

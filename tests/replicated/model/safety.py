@@ -5,7 +5,7 @@
 | last-copy | the only complete copy of a volume |
 | during-rebuild | a complete copy while another copy of that volume is missing or being rebuilt |
 | failing-check | any other machine while the check fails |
-| several-at-once | two hosts of one volume in one write |
+| several-at-once | more hosts of one volume in one write than the budget allows |
 | overlap | a machine while as many replacements are open as the budget allows (rule 2) |
 | etcd-overlap | a control-plane machine while as many of its replacements are open as etcd tolerates |
 | outside-window | a machine that is not broken while no maintenance window is open |
@@ -111,7 +111,7 @@ class Review:
     def _together(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
         for number, volume in enumerate(self.event.before.volumes):
             hosts = [copy.host for copy in volume if copy.complete and copy.host in self.event.machines]
-            if machine.name in hosts[1:]:
+            if machine.name in hosts[self.history.settings.budget :]:
                 yield "several-at-once", f"volume {number} loses {len(hosts)} of {len(volume)} copies", ""
 
     def _overlap(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
