@@ -11,7 +11,7 @@ from functools import partial
 
 from guards.simulator import faults
 from guards.simulator.records import MachineRecord, Pool
-from tests.replicated.advice import Rank, commands_in
+from tests.replicated.advice import Printed, Rank, commands_in
 from tests.replicated.cluster import TIMEOUT
 from tests.replicated.disturbances import CLUSTER, Disturber
 from tests.replicated.model.facts import Action
