@@ -3,7 +3,8 @@
 import pytest
 
 from guards.simulator import faults
-from tests.replacement.lab import IN_PLACE, Lab, canary, in_place
+from tests.gate.harness import NEW
+from tests.replacement.lab import IN_PLACE, PATIENT, Lab, canary, in_place
 
 pytestmark = pytest.mark.thorough
 
@@ -139,3 +140,22 @@ def test_machine_that_keeps_its_delete_annotation_after_an_in_place_update_gets_
     lab.machine("cp-1").annotations["cluster.x-k8s.io/delete-machine"] = "true"
     run = lab.run(400, **IN_PLACE)
     assert "annotate machine cp-1 cluster.x-k8s.io/delete-machine-" in run.logged("delete-machine")
+
+
+def test_run_ends_when_it_waits_for_a_repair_that_only_the_next_run_may_permit():
+    lab = Lab()
+    lab.change("cp", version=NEW)
+    lab.check(lambda: not lab.removed)
+    lab.on_ready("cp-4", lambda: (lab.commit("w"), faults.not_ready(lab, "w-1")), delay=10)
+    lab.run(600, budgetScope="cluster", **PATIENT).refused("new-run")
+    assert lab.removed == ["cp-1"]
+
+
+def test_refusal_for_two_failed_members_leads_to_the_steps_that_check_quorum():
+    lab = Lab("cp", control_planes=5)
+    for name in ("cp-1", "cp-2"):
+        lab.break_node(name)
+    refused = lab.run()
+    refused.refused("G2")
+    assert refused.sentence.index("repair cp-1") < refused.sentence.index("etcd status")
+    assert "gate open" not in refused.sentence

@@ -34,6 +34,10 @@ def unwell(*numbers: int, cause: str) -> list[Machine]:
     return [builders.down(f"cp-{each}", node_ready=Ready.TRUE, cause=cause) for each in numbers]
 
 
+def without_network(number: int) -> Machine:
+    return builders.down(f"cp-{number}", node_ready=Ready.FALSE)
+
+
 NEW = starting("cp-9")
 JOINING = builders.down("cp-9", created_at=after(-60), node_ready=Ready.FALSE)
 CASES: dict[str, tuple[list[Machine], int, bool, bool]] = {
@@ -59,6 +63,8 @@ CASES: dict[str, tuple[list[Machine], int, bool, bool]] = {
     "the last new member has no network yet": ([*up(1), replace(JOINING, name="cp-8", uid="8"), NEW], 3, True, False),
     "one of three is down": ([*up(1, 2), *dead(3)], 3, True, False),
     "two of five are down": ([*up(1, 2, 3), *dead(4, 5)], 5, True, False),
+    "healthy etcd: three of five have no network": ([*up(1, 2), *map(without_network, (3, 4, 5))], 5, True, False),
+    "healthy etcd: two of three are down": ([*up(1), *dead(2, 3)], 3, True, True),
     "disk pressure on two": ([*up(1), *unwell(2, 3, cause="Node.DiskPressure")], 3, True, False),
 }
 
@@ -66,7 +72,8 @@ CASES: dict[str, tuple[list[Machine], int, bool, bool]] = {
 def explained(case: str) -> tuple[str, tuple[str, ...]]:
     machines, replicas, reachable, _ = CASES[case]
     cluster = replace(CLUSTER, remote_connection=Ready.TRUE if reachable else Ready.FALSE)
-    seen = snapshot(*machines, pools=(pool(CP, replicas=replicas), pool(WORKERS)), cluster=cluster)
+    control_plane = pool(CP, replicas=replicas, etcd_healthy=case.startswith("healthy etcd"))
+    seen = snapshot(*machines, pools=(control_plane, pool(WORKERS)), cluster=cluster)
     poll = advance(RunState(started_at=NOON), seen, builders.parameters())
     return explanation(Situation(poll, LeaseState(), None, None, "argo", (), ()))
 

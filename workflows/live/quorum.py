@@ -26,6 +26,8 @@ def lost_quorum(now: Situation) -> Iterator[Insight]:
     spare = len(members) - len(down) - quorum(len(members))
     if not members or any(machine.unread for machine in poll.snapshot.machines):
         return
+    if any(pool.etcd_healthy for pool in poll.snapshot.pools) and not is_unreachable(poll.snapshot):
+        spare += sum(machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause for machine in down)  # they run
     if spare < 0:
         suspects, why = down, f"{len(down)} of {len(members)} etcd members are down or unknown ({names(down)})"
     elif spare == 0 and is_unreachable(poll.snapshot) and len(members) - len(down) < _replicas(poll):

@@ -57,11 +57,12 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
 
 
 def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]:
-    """Ask for a new run if this one waits for a repair in a pool that is outside its scope."""
+    """Ask for a new run if this one waits for a repair that it may not permit: by its scope, or after a commit."""
     hold = (first.hold and first.hold.rule) if first else "replacement"  # a run ends only once all are closed
-    for turn in (each for each in plan(poll) if not poll.parameters.covers(each.pool.scope)):
+    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
+    for turn in (each for each in plan(poll) if each.hold and each.hold.rule in ("scope", "new-run")):
         for removal in (each for each in turn.removals if each.machines and goes_first(poll, turn.pool, each)):
-            shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
-            if (hold == "budget" and shared) or (hold == "replacement" and is_retry(poll, removal)):
+            retry = hold == "replacement" and is_retry(poll, removal)
+            if retry or (hold == "budget" and shared) or (first and first.waits and first.waits[0].urgent):
                 submit = commands.cli(poll, "submit", "--scope all")
                 yield Finding("new-run", f"{removal} must be replaced first; next: {submit}", str(turn.pool))
