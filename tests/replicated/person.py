@@ -43,7 +43,7 @@ class Operator:
         self._recorder, self._repository, self._terminal, self._disturber = recorder, repository, terminal, disturber
         self._cluster, self._history = recorder.cluster, recorder.history
         self._tried: set[str] = set()
-        self._situation = self._acted = 0.0
+        self._situation = self._acted = self._remedied = 0.0
         self._explained: tuple[object, str] = (None, "")
         self._then: list[Printed] = []
         """The `submit` that the last remedy's message asked for afterwards."""
@@ -91,6 +91,7 @@ class Operator:
 
     def _after(self, remedy: Remedy) -> None:
         self._acted = self._cluster.seconds
+        self._remedied = self._remedied if remedy.rank is Rank.ROUTINE else self._acted
         self.remedies.append(remedy.name)
         if remedy.rank is Rank.RUN:
             self._then = []
@@ -110,13 +111,14 @@ class Operator:
             return not (remedy.name.startswith("argo resume") and self._disturber.under_way)
         if remedy.rank is Rank.RUN and run is None:
             hasty = not self._cluster.scenario.patient and not self._disturber.stopped
+            hasty = hasty and "and then:" not in self._history.runs[-1].message
             return self.idle >= SETTLED or self._is_calm() or (hasty and self._history.runs[-1].outcome != "refused")
         return self.idle >= (self.patience if run and remedy.rank >= Rank.RUN else SETTLED)
 
     def _is_calm(self) -> bool:
         """Return whether `status` would show no machine down, or the last thing that happened was a remedy."""
         whole = all(machine.available for machine in self._history.states[-1].machines.values())
-        return whole or (self._disturber.stopped and self._acted > self._history.runs[-1].ended)
+        return whole or (self._disturber.stopped and self._remedied > self._history.runs[-1].ended)
 
     # Reading
 
@@ -131,7 +133,7 @@ class Operator:
             asked = next((each for each in recent if "capi-rollout approve" in each.text), None)
             if asked and self._cluster.active_run.asks_approval and not self._committed_since(asked.at):
                 yield asked.text
-        elif run.ended >= since and run.ended >= self._acted:
+        elif run.ended >= since and run.ended >= self._remedied:
             yield run.message
         if run.ended is not None or self.idle >= self.patience:
             yield self._explain()
