@@ -147,7 +147,7 @@ def test_run_ends_when_it_waits_for_a_repair_that_only_the_next_run_may_permit()
     lab.change("cp", version=NEW)
     lab.check(lambda: not lab.removed)
     lab.on_ready("cp-4", lambda: (lab.commit("w"), faults.not_ready(lab, "w-1")), delay=10)
-    lab.run(600, budgetScope="cluster", **PATIENT).refused("new-run")
+    lab.run(600, budgetScope="cluster", maxConcurrentUnavailable="2", **PATIENT).refused("new-run")
     assert lab.removed == ["cp-1"]
 
 
