@@ -16,6 +16,7 @@ PARKED = {"w_pool": {"paused": ("MachineDeployment w",)}}
 SUSPENDED = {"memory": {"workflow": WorkflowState(suspended=True)}}
 HOLD = {"cluster": {"marks": {"capi-rollout/hold": "maintenance"}}}
 TWO_OLD_SETS = {"sets": (machine_set("w-old", 1), machine_set("w-new", 2, outdated=True), machine_set("w-next", 0))}
+APPROVAL = '{"": {"afterFirstMachine": true}}'
 
 PLANS = {
     "up-to-date": ({}, []),
@@ -43,6 +44,10 @@ PLANS = {
     "pending-pool-is-overtaken": (
         BOTH | {"w_pool": {"pending": "an upgrade", "version": "v1.34.0"}},
         [("w", "", "order"), ("x", "x-1", None)],
+    ),
+    "approval-for-one-of-two": (
+        {"w": "old+hostless degraded new", "w_pool": TWO_OLD_SETS | {"replicas": 2}, "canary": APPROVAL},
+        [("w", "", "approval")],
     ),
     "deliberate-wait": ({"w": OLD} | SUSPENDED, [("w", "", "suspended")]),
 }

@@ -111,6 +111,13 @@ def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
     assert lab.rerun(scope="control-plane", **SETTINGS).exit == 0
 
 
+def test_revoked_permit_does_not_delay_the_report_of_a_control_plane_machine_that_holds_the_workers():
+    lab = Lab("w")
+    lab.stall("w")
+    lab.once(lambda: lab.grants, lambda: faults.pressure(lab, "cp-3"))
+    assert "repair cp-3" in lab.run(150).logged("deadlock")
+
+
 def test_slow_machines_back_off_and_soak_are_no_deadlock():
     lab = Lab("cp", "w")
     lab.plan("w-4", ready=250)
