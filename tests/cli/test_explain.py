@@ -93,9 +93,9 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "hook": (pending_hook, "The rollout of storage is held: no run is active.", "the afterMachine hooks of storage-1"),
     "check": (failing_check, "A health check holds the rollout.", "any soak time and checks of storage-4"),
     "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
-    "deadlock": (deadlock, "The rollout is deadlocked and needs an operator.", "if its host is lost, set replicas"),
+    "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
     "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "if its host is lost"),
-    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "Do not submit a run yet"),
+    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "Do not submit a run"),
     "hold": (on_hold, "An operator has put the rollout on hold.", "annotate cluster homelab capi-rollout/hold-"),
 }
 
@@ -183,3 +183,26 @@ def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finish
     assert [pool["allowed"] for pool in lab.document("status")["pools"]] == [1, 2, 2]
     assert "[G2]" not in lab.cli("explain").stdout + lab.cli("plan").stdout
     assert "[G2]" in lab.cli("plan", "--max-concurrent-unavailable", "1").stdout
+
+
+def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced) -> None:
+    failed_run(lab)
+    text = lab.cli("status").stdout
+    assert ("exit code 4" in text, "next:" in text) == (True, False)
+
+
+def test_status_refers_to_explain_for_the_remedies_of_a_refusal(lab: Enforced) -> None:
+    lost_host(lab)
+    notice = next(each for each in lab.cli("status").stdout.split("\n\n") if "[budget-left]" in each)
+    assert ("next:" in notice, notice.splitlines()[-1].strip()) == (False, "capi-rollout explain --cluster homelab")
+
+
+def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_gate(lab: Enforced) -> None:
+    after_one_machine(lab, canary=SOAK)
+    assert "patch rolloutpermit" in lab.cli("status").stdout
+    for name in (f"{CP}-1", f"{CP}-2"):
+        faults.power_loss(lab.person, name)
+    lab.person.advance(120)
+    assert "patch rolloutpermit" not in lab.cli("status").stdout
+    assert "etcd has probably lost quorum" in lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").stderr
+    assert "gate close --cluster homelab" in lab.cli("explain").stdout

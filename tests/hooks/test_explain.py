@@ -19,10 +19,13 @@ class WithAnOperator(Hooked):
         return self.by_person or super()._permitted(*request)
 
 
-def test_explain_names_the_hook_since_which_a_check_fails():
+@pytest.mark.parametrize("seconds", [400, 3600], ids=["recent", "overdue"])
+def test_explain_names_the_hook_since_which_a_check_fails_and_advises_against_waiting(seconds):
     lab = WithAnOperator("w", workers={"w": 1}, hooks={"": {BEFORE: ["noout"]}})
     lab.check(lambda: not lab.called(BEFORE), name="ceph")
-    lab.run(400)
+    lab.run(seconds, pollInterval="2m")
     lab.find("Workflow", lab.last.name).labels = run_metadata("homelab", "default", "all")["labels"]
     text = Terminal(lab).run("capi-rollout explain --cluster homelab").text
     assert "check ceph does not pass (this began with the hooks beforeMachine (noout)" in text
+    assert "If the hooks beforeMachine (noout) make the check fail, waiting does not help" in text
+    assert ("Wait if" in text, "the run continues" in text) == (False, False)

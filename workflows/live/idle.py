@@ -25,10 +25,11 @@ from workflows.live.next_run import (
     submit_command,
     unacknowledged,
 )
+from workflows.live.quorum import lost_quorum
 from workflows.live.replacements import as_stored, closing_steps, describe, replacements_of
 from workflows.live.situation import Situation
 
-NOT_YET = "Do not submit a run yet: it would be refused."
+NOT_YET = "Do not submit a run before the cause is fixed: it would be refused."
 
 
 def deadlocked(now: Situation) -> Iterator[Insight]:
@@ -42,7 +43,7 @@ def deadlocked(now: Situation) -> Iterator[Insight]:
             what=f"The rollout is deadlocked: {why}",
             impact="Waiting does not end this. To list the remedies:",
             commands=(about_runs("explain", now),),
-            headline="The rollout is deadlocked and needs an operator",
+            headline=f"The rollout is deadlocked{_unavailable(now.poll) or ' and needs an operator'}",
             steps=remedy_steps(now.in_run_scope) or (Step("Look for the cause", (ours("status", now.poll.snapshot),)),),
             avoid="Do not wait for it to end by itself.",
         )
@@ -82,9 +83,13 @@ def _gist(poll: Poll, failure: Failure) -> str:
         return ": a hook did not succeed"
     if known := next(filter(None, map(HEADLINES.get, failure.rules)), None):
         return f": {known[0].lower()}{known[1:]}"
-    if down := [m.name for m in poll.snapshot.machines if not is_available(m) and m.deleting_since is None]:
-        return f", and {few(down, 2)} {'is' if len(down) == 1 else 'are'} not available"
-    return ", and the rollout is unfinished" if has_work_left(poll) else ""
+    return _unavailable(poll) or (", and the rollout is unfinished" if has_work_left(poll) else "")
+
+
+def _unavailable(poll: Poll) -> str:
+    """Return the end of a headline that names the unavailable machines, or "" if there is none."""
+    down = [m.name for m in poll.snapshot.machines if not is_available(m) and m.deleting_since is None]
+    return f", and {few(down, 2)} {'is' if len(down) == 1 else 'are'} not available" if down else ""
 
 
 def _consequence(now: Situation, failure: Failure) -> str:
@@ -133,6 +138,9 @@ def _refusal(now: Situation, finding: Finding) -> Insight:
     elif finding.rule == "budget-left":  # the lines about the machines give their conditions
         headline = "A run cannot start while a failed machine uses up the budget"
         cause, steps = cause[:1], remedy_steps(now.poll)
+        if steps:  # wrapping would break their commands
+            what, commands = what.partition("; next: ")[0], (about_runs("explain", now),)
+            impact += " To list the remedies:"
     return Insight(
         level=Level.WARNING,
         rule=finding.rule,
@@ -171,7 +179,7 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Step, ...]) -> 
     if now.mode.from_template and not is_guarded(poll, record.pool):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
-    stored, closing = as_stored(poll, record), closing_steps(poll, record)
+    stored, closing = as_stored(poll, record), () if any(lost_quorum(now)) else closing_steps(poll, record)
     impact = "No run is active, and a run closes it only after that."
     if stored and stored.available_at and stored.waiting_for != record.waiting_for:
         impact += f" The last run waited for {stored.waiting_for}."

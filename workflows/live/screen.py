@@ -76,9 +76,9 @@ def last_word(reason: str) -> str:
     """Return a finished run's status message, cut to 300 characters for display.
 
     The pause commands that a failed run suggested are not included, because they may be out of date: other pools may be
-    rolling out by now.
+    rolling out by now. Advice that does not fit is left out whole, because half a command is a different command.
     """
-    return printable(reason, 300)
+    return printable(reason if len(reason) <= 300 else reason.partition("; next: ")[0], 300)
 
 
 def about(time: timedelta) -> str:

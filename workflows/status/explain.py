@@ -19,6 +19,7 @@ INDENT = "      "
 """The indentation of a command."""
 _AND_THEN = ", and then"
 """The end of a remedy whose command starts a run."""
+_BRAKE = re.compile(r"/paused=true| gate close ")
 
 
 class Explanation(NamedTuple):
@@ -32,8 +33,8 @@ def explanation(now: Situation) -> Explanation:
     problems = [each for each in found if each.level is not Level.INFO]
     urgent = [each for each in problems if each.rule == "quorum" and each.level is Level.ERROR]
     headline = _headline(problems[0]) if problems else activity(now, found)
-    if urgent:  # any other advice could cost a member, except pausing Cluster API
-        brakes = [step for each in problems for step in each.steps if "/paused=true" in " ".join(step.commands)]
+    if urgent:  # any other advice could cost a member, except stopping further removals
+        brakes = [step for each in problems for step in each.steps if _BRAKE.search(" ".join(step.commands))]
         steps = _in_order([*urgent[0].steps, *brakes])
     else:
         steps = _in_order([step for each in found for step in each.steps], to_look_at(now, problems))

@@ -25,6 +25,7 @@ from workflows.live.progress import AT_REST, Phase, phase
 from workflows.live.replacements import describe, replacements_of
 from workflows.live.screen import about
 from workflows.live.situation import Situation
+from workflows.live.waits import undo_hooks
 
 MOST_CAUSES = 5
 """The number of distinct machine states that are listed, and of clauses of each."""
@@ -76,7 +77,9 @@ def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Step]:
     failed = any(each.rule == "last-run" for each in problems)
     moving = [m for m in _in_transition(now.poll) if not problems or failed or phase(m) is Phase.NOT_READY][:3]
     if now.live and not (moving or problems) and (wait := next(_waits(now), None)):
-        if is_failing(wait):
+        if steps := undo_hooks(now.poll, wait):
+            yield from steps
+        elif is_failing(wait):
             yield Step("Wait if the check will recover by itself, or else repair what it reports")
         elif not may_need_a_person(wait):
             yield Step("Nothing: the run continues by itself")
