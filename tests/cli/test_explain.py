@@ -185,8 +185,10 @@ def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finish
     assert "[G2]" in lab.cli("plan", "--max-concurrent-unavailable", "1").stdout
 
 
-def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced) -> None:
-    failed_run(lab)
+def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Path) -> None:
+    lab.commit(FIRST)
+    lab.person.machine(f"{FIRST}-1").server = ""
+    finish(lab.person, tmp_path, enforce="true", workersTimeout="15m")
     text = lab.cli("status").stdout
     assert ("exit code 4" in text, "next:" in text) == (True, False)
 
