@@ -166,3 +166,11 @@ def test_refusal_for_two_failed_members_leads_to_the_steps_that_check_quorum():
     refused.refused("G2")
     assert refused.sentence.index("repair cp-1") < refused.sentence.index("etcd status")
     assert "gate open" not in refused.sentence
+
+
+def test_control_plane_machine_without_a_host_is_not_scaled_away():
+    lab = Lab("cp")
+    lose_host(lab, "cp-1")
+    failed = lab.run(**SETTINGS)
+    assert "cp-4 waits for a host, so add one" in failed.sentence
+    assert "set replicas" not in failed.sentence

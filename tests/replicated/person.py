@@ -24,7 +24,7 @@ from tests.replicated.typist import Typist
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
-LOST_HOST = re.compile(r"if its host is lost, set replicas of \w+ ([\w-]+) to (\d+)")
+LOST_HOST = re.compile(r"if its host is lost,(.*?) set replicas of \w+ ([\w-]+) to (\d+)", re.DOTALL)
 WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
 NO_HOST = re.compile(r"wait\w* for (infrastructure|a host)")
 
@@ -161,8 +161,9 @@ class Operator:
         cluster = self._cluster
         if "[check]" in message or "check storage" in message:
             yield Remedy(Rank.CAUSE, "repair the storage", message, self._repair_storage)
-        for name, replicas in LOST_HOST.findall(message):
-            yield Remedy(Rank.CAUSE, "scale a lost host away", message, partial(self._lose, name, int(replicas)))
+        for first, name, replicas in LOST_HOST.findall(message):
+            lose = partial(self._lose, name, int(replicas), first)
+            yield Remedy(Rank.CAUSE, "scale a lost host away", message, lose)
         failed = self._history.runs[-1].ended is not None
         down = [
             each
@@ -202,7 +203,7 @@ class Operator:
         self._repository.commit(name)
         return self._did(f"commits a corrected configuration to {name}")
 
-    def _lose(self, name: str, replicas: int | None = None) -> bool:
+    def _lose(self, name: str, replicas: int | None = None, first: str = "") -> bool:
         """Scale a pool down if a host is really lost. Unless told otherwise, the control plane gets a new server."""
         pool = self._cluster.pool(name)
         if not any(not each.server and not each.deleted for each in self._cluster.machines(pool)):
@@ -211,6 +212,8 @@ class Operator:
             waits = any(not each.server and each.node is None for each in self._cluster.machines(pool))
             return waits and not self._cluster.servers.add(name) and self._did("adds a server to the control plane")
         hosts = sum(bool(each.server) for each in self._cluster.machines(pool))
+        for printed in commands_in(first) if pool.replicas > hosts else ():
+            self.typist.type(printed)
         return pool.replicas > hosts and self._scale(pool, pool.replicas - 1 if replicas is None else replicas)
 
     def _postpone(self, message: str) -> bool:

@@ -36,6 +36,7 @@ TOPOLOGY_NAME = "topology.cluster.x-k8s.io/deployment-name"
 FOR_MOVE = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
 
+_ALSO_UNGATED = "An override also lets the pool roll out without permits, until gate close"
 _COLLECTORS = [f"system:serviceaccount:kube-system:{n}" for n in ("generic-garbage-collector", "namespace-controller")]
 _CLUSTER = f"params.metadata.name.substring({len(permit_name(''))})"
 _KIND = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
@@ -240,7 +241,7 @@ def _scale_down(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[
 
 def _denial(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
     command = f"{open_command(namespace, _CLUSTER_TEXT, pool)} --namespace {run_namespace}"
-    message = f"'protected by capi-rollout: {cause}. To allow it: {command}'"
+    message = f"'protected by capi-rollout: {cause}. {_ALSO_UNGATED}. To allow it: {command}'"
     return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
 
