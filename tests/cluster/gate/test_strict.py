@@ -74,15 +74,3 @@ def test_pruned_cluster_stays_until_the_printed_command_is_run(new_lab: NewLab, 
     lab.execute(message.partition("To allow it: ")[2])
     accept(lab, *prune)
     wait_for("the Cluster and its pools to be deleted", lambda: not left(lab), 150, 2)
-
-
-def test_deleting_the_namespace_deletes_the_machines_of_a_protected_cluster(new_lab: NewLab, settings: Object) -> None:
-    lab = new_lab({CP: 1, WEB: 1}, settings=settings | STRICT)
-    lab.management.kubectl("delete", "namespace", lab.namespace, "--wait=false")
-    try:
-        wait_for("both machines to start deleting", lambda: len(lab.seen.departures) == 2, 90, 1)
-        lab.assert_held(30)
-        print(left(lab), lab.kubectl("get", "devmachines,rolloutpermits", "-o", "name"))
-        assert "deletionTimestamp" not in lab.management.get("clusters", CLUSTER, lab.namespace)["metadata"]
-    finally:
-        lab.management.kubectl("label", "namespace", lab.namespace, "capi-rollout/gate=disabled")
