@@ -118,6 +118,12 @@ def test_revoked_permit_does_not_delay_the_report_of_a_control_plane_machine_tha
     assert "repair cp-3" in lab.run(150).logged("deadlock")
 
 
+def test_new_machine_that_was_ready_and_broke_is_not_taken_for_one_that_is_starting():
+    lab = Lab("cp")
+    lab.on_ready("cp-4", faults.not_ready, lab, "cp-4", delay=10)
+    assert "repair cp-4" in lab.run(300, **SETTINGS | PATIENT).logged("deadlock")
+
+
 def test_slow_machines_back_off_and_soak_are_no_deadlock():
     lab = Lab("cp", "w")
     lab.plan("w-4", ready=250)
