@@ -107,10 +107,13 @@ def test_second_write_of_a_manager_within_one_second_has_a_clock(gate: Gate) -> 
         assert attempt(gate, body, scale(2)).code == 200
 
 
-def test_removing_the_replicas_field_is_not_stamped_but_removes_no_worker(gate: Gate) -> None:
-    """Only a write that sets a field is stamped. Cluster API's webhook keeps the replicas of one that does not."""
-    body = permitted(gate, "MachineSet", THEN)
-    assert attempt(gate, body, {"spec": {"replicas": None}}).body["spec"]["replicas"] == 3
+def test_write_that_only_removes_the_replicas_field_has_no_clock(gate: Gate) -> None:
+    """It is not stamped, so its time would be stale. Cluster API's webhook defaults the field to 1."""
+    body, removal = permitted(gate, "MachineSet", None), {"spec": {"replicas": None}}
+    uid = gate.must("GET", path_of(body))["metadata"]["uid"]
+    for expiry, codes in ((None, [200, 200]), (LATER, [200, 403])):
+        gate.set_status(permit("MachineSet", uid=uid, floor=1, expiresAt=expiry))
+        assert [attempt(gate, body, change).code for change in (scale(1), removal)] == codes
 
 
 def test_stamp_in_the_future_does_not_expire_a_permit(gate: Gate) -> None:

@@ -188,7 +188,7 @@ CLAUSES = {
     "new set while two deployments are pinned": (".all(name,", ".exists(name,"),
     "new revision while pinned": (f"!= oldObject.metadata.?annotations[?'{REVISION}'].orValue('')", "== 'never'"),
     "other change while pinned": ("!variables.becomesCurrent", "false"),
-    "revision on a machine": ("request.kind.kind == 'MachineSet'", "true"),
+    "revision on a machine": ("request.kind.kind == 'MachineSet' && (request", "(request"),
     "new set": ("request.operation == 'CREATE' || !has(", "!has("),
     "new set of another deployment": ("!(('MachineDeployment/' + name) in variables.pools)", "false"),
     "pinned set is created again": ("params.status.currentSets[name] == object.metadata.name", "false"),

@@ -99,7 +99,9 @@ spec:
   - name: stamps
     expression: |-
       // CEL has no clock, but before admission the API server stamps the managedFields entry of a write that sets a field.
-      request.operation == 'DELETE' ? []
+      // Removing spec.replicas sets none, although Cluster API's webhook then lowers it. No entry owns the field after that.
+      request.operation == 'DELETE' || request.kind.kind == 'MachineSet' && !object.metadata.?managedFields.orValue([])
+        .exists(f, f.?fieldsV1[?'f:spec'][?'f:replicas'].hasValue()) ? []
       : object.metadata.?managedFields.orValue([]).filter(f, has(f.time)).map(f, f.time)
   - name: newStamps
     expression: |-

@@ -19,7 +19,8 @@ def test_pool_override_lifts_no_protection_and_ends_by_itself(new_lab: NewLab, s
     assert "stays protected" in lab.cli("gate", "open", "--pool", WEB, "--reason", "test", "--for", "45s")
     lab.commit(1, WEB)
     wait_for("the replacement", lambda: lab.available(WEB, 1))
-    delete = "kubectl", "-n", lab.namespace, "delete", "machinedeployment", WEB, "--dry-run=server"
+    person = "--as=alice", "--as-group=system:masters"  # the tests' own user may be Cluster API's
+    delete = "kubectl", *person, "-n", lab.namespace, "delete", "machinedeployment", WEB, "--dry-run=server"
     assert "protected by capi-rollout" in lab.management.run(*delete, check=False).stderr
 
     expiry = datetime.fromisoformat(lab.seen.status["overrides"][f"MachineDeployment/{WEB}"]["expiresAt"])

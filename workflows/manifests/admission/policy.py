@@ -77,7 +77,9 @@ request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
 oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
     "stamps": """\
 // CEL has no clock, but before admission the API server stamps the managedFields entry of a write that sets a field.
-request.operation == 'DELETE' ? []
+// Removing spec.replicas sets none, although Cluster API's webhook then lowers it. No entry owns the field after that.
+request.operation == 'DELETE' || request.kind.kind == 'MachineSet' && !object.metadata.?managedFields.orValue([])
+  .exists(f, f.?fieldsV1[?'f:spec'][?'f:replicas'].hasValue()) ? []
 : object.metadata.?managedFields.orValue([]).filter(f, has(f.time)).map(f, f.time)""",
     "newStamps": """\
 // An older stamp can lie in the future, if a clock was set back. None is new if another write had the same second.
