@@ -12,7 +12,6 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
-from tests.replicated.model.exceptions import is_successor
 from tests.replicated.model.facts import Action, Finding, History, Interval, Machine, Run, State
 from tests.replicated.model.hooks import BEFORE
 from tests.replicated.model.progress import over_budget
@@ -121,7 +120,10 @@ def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacemen
         others_down = state.shortfall(pool.name) > (not machine.available)
         if others_down or not machine.had_node or machine.down_since is not None:
             return "quorum"
-    never_ready = not machine.was_ready and machine.watched and is_successor(machine, replacements)
+    # Beside a scale-up, there are more new machines than replacements, and any of them may be the added one.
+    own = [each for each in replacements if machine.name in each.candidates]
+    is_successor = bool(own) and all(len(each.candidates) <= len(own) for each in own)
+    never_ready = not machine.was_ready and machine.watched and is_successor
     if not state.check_passes and machine.had_node and not never_ready:
         return "a failing check may guard the last copy"
     return ""
