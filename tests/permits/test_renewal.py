@@ -138,10 +138,11 @@ def test_revoked_permit_is_not_renewed_along_with_an_equal_one(step: Step) -> No
     assert [each.expires_at for each in step.gate.permits] == [after(85), after(145)]
 
 
-def test_adopted_permit_of_an_earlier_release_gets_an_expiry() -> None:
+@pytest.mark.parametrize("whole", [True, False], ids=["first poll", "after waiting for the Lease"])
+def test_adopted_permit_of_an_earlier_release_gets_an_expiry(whole: bool) -> None:
     step = Step(w=OLD, permits=[W2])
     step.edit_gate(current_sets={"w": "w-new"})
-    poll_at(step, 0, whole=True)
+    poll_at(step, 0, whole=whole)
     assert [(each.granted_at, each.expires_at) for each in step.unrevoked] == [(W2.granted_at, after(85))]
     assert (step.gate.current_sets_expire_at, step.events) == (after(85), [])
 
