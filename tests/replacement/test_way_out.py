@@ -59,6 +59,15 @@ def test_run_asks_for_the_control_planes_approval_although_a_failed_worker_waits
     run.succeeded()
 
 
+def test_finished_control_plane_step_leaves_the_approval_of_a_worker_repair_to_the_next_step():
+    lab = Lab("w")
+    faults.pressure(lab, "w-1")
+    lab.advance(60)
+    run = lab.run(**canary(beforeWorkers=True))
+    assert run.suspension
+    assert "control-plane: all 3 machines are up to date" in run.log
+
+
 @pytest.mark.parametrize("budget", ["2", "3"])
 def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_of_the_first(budget):
     lab = Lab("cp")
