@@ -67,7 +67,8 @@ def test_revert_of_both_scopes_converges_although_the_failed_workers_replacement
 
     lab.commit(0, CP, WEB)
     lab.finish(lab.submit())
-    assert lab.seen.violations(order=[CP, WEB, CP]) == []
+    assert lab.seen.violations(order=[CP, WEB, CP], down=3) == []  # kubeadm may briefly doubt every member
+    assert {each.down for each in lab.seen.departures} == {1}
     assert lab.seen.departures[4].machine == bad
     assert (lab.available(CP, 0), lab.available(WEB, 0), len(lab.seen.departures)) == (3, 2, 8)
 
