@@ -108,7 +108,9 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
     if action.closed or action.dropped_hooks:
         last = {call.machine: call.ok for call in history.hook_calls if call.ended <= action.at}
         failed = any(last.get(machine) is False for machine in action.dropped_hooks)
-        yield Finding(action.at, "needless-override", f"`{action.command}`", "a hook cannot succeed" if failed else "")
+        unchecked = "" if state.check_passes or action.dropped_hooks else "a failing check keeps a replacement open"
+        excuse = "a hook cannot succeed" if failed else unchecked
+        yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
 
 
 def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacement]) -> str:
