@@ -15,10 +15,10 @@ from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
 from guards.shared.durations import parse_duration
+from guards.shared.workload_access import KUBECONFIGS
 from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
 from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, Duration, KindName, Name, Part
 
-KUBECONFIGS = "capi-rollout-kubeconfigs"
 FOR_EXPORT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
 

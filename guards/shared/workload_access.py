@@ -1,0 +1,36 @@
+"""The accounts that `connect` creates in a workload cluster, and where their kubeconfigs are stored."""
+
+from dataclasses import dataclass
+
+from guards.shared.storage import StorageKind
+
+KUBECONFIGS = "capi-rollout-kubeconfigs"
+"""The Secret in `argo.namespace` with the read-only kubeconfigs, each under the key `<namespace>.<cluster>`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """An RBAC rule in a workload cluster."""
+
+    group: str
+    resources: tuple[str, ...]
+    verbs: tuple[str, ...]
+    namespace: str = ""
+    """Empty for the whole cluster."""
+    names: tuple[str, ...] = ()
+    amounts_to_admin: str = ""
+    """Why this rule lets its holder take over the cluster, if it does. `connect` then asks before granting it."""
+
+
+HEARTBEATS = (Grant("coordination.k8s.io", ("leases",), ("list",), "kube-node-lease"),)
+"""What a run needs to read the Node Leases."""
+
+
+def connected_key(namespace: str, cluster: str) -> str:
+    """Return the key of `KUBECONFIGS` by which `connect` marks a cluster. Runs then require fresh heartbeats."""
+    return f"{namespace}.{cluster}_connected"
+
+
+def storage_secret(kind: StorageKind) -> str:
+    """Return the Secret with the kubeconfigs that may change a storage system. It has the keys of `KUBECONFIGS`."""
+    return f"capi-rollout-storage-{kind}"

@@ -1,0 +1,31 @@
+"""What a storage system knows about the data on each Node."""
+
+from dataclasses import dataclass
+from importlib import import_module
+
+from guards.kube.api.client import Client
+from guards.shared.storage import Entry
+
+
+@dataclass(frozen=True, slots=True)
+class LastCopy:
+    """Data that would have no copy left if one Node's disks were wiped."""
+
+    node: str
+    name: str
+    """The name by which it is waived: `NAMESPACE/CLAIM` if it has a claim."""
+    text: str
+    """The object, the cause and the next command. It stays the same while the cause lasts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Copies:
+    covered: frozenset[str] = frozenset()
+    """The claims, as `NAMESPACE/NAME`, whose node-local volumes this system looks after."""
+    last: tuple[LastCopy, ...] = ()
+
+
+def copies_of(entry: Entry, reader: Client) -> Copies:
+    """Read a system's state with the read-only account. Raises KubeError."""
+    found: Copies = import_module(f"guards.storage.{entry.kind}.copies").copies(entry, reader)
+    return found

@@ -1,0 +1,74 @@
+"""The interface between the storage step and each system's part of it."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from importlib import import_module
+from typing import Any, Protocol, cast
+
+from guards.kube.api.client import Client
+from guards.shared.storage import Entry
+
+
+class Refused(Exception):
+    """The step must not go on now. The message names the object, the cause and the manual steps.
+
+    The step asks again until shortly before its timeout, unless `final` is set.
+    """
+
+    def __init__(self, text: str, *, final: bool = False) -> None:
+        super().__init__(text)
+        self.final = final
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """What a system's step works with. Every request of its clients has a timeout."""
+
+    entry: Entry
+    values: Mapping[str, str]
+    """The values of a hook, such as `node` and `successor_node`."""
+    reader: Client
+    changer: Callable[[], Client]
+    """Returns the client that may change the system. Only steps with `Step.changes` have it."""
+    sleep: Callable[[float], None]
+    say: Callable[[str], None]
+    """Writes a line to the step's log."""
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """One change to a storage system. It names its object by identity, and is safe to repeat."""
+
+    text: str
+    apply: Callable[[], None]
+
+
+Record = dict[str, Any]
+"""What `record` found on a machine, as JSON. Empty if the system keeps nothing there."""
+
+
+class System(Protocol):
+    """The functions of a system's `steps` module. Those that return actions only read, and may raise Refused."""
+
+    def record(self, call: Call) -> Record:
+        """Before the machine goes: return the identities of what the system keeps on its Node."""
+
+    def prepare(self, call: Call, record: Record) -> list[Action]:
+        """Before the machine goes: return what must be set. Nothing here destroys data."""
+
+    def discard(self, call: Call, record: Record) -> list[Action]:
+        """With wiped disks: return what is left to do for the recorded copies, on evidence read by this call.
+
+        It is called once the Machine is gone and the grace period has passed, and never after an in-place update. The
+        step applies the actions at once and calls it again, until it returns none.
+        """
+
+    def await_return(self, call: Call, record: Record) -> None:
+        """With kept disks, or after an in-place update: raise Refused until the recorded copies are back."""
+
+    def release(self, call: Call, record: Record | None) -> list[Action]:
+        """Return what undoes `prepare`: after the machine, whatever the result, and at the end of a run (None)."""
+
+
+def system_of(entry: Entry) -> System:
+    return cast(System, import_module(f"guards.storage.{entry.kind}.steps"))
