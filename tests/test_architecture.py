@@ -45,6 +45,17 @@ def test_step_imports_no_cli_or_simulator_dependencies() -> None:
 
 
 @pytest.mark.thorough
+def test_supervising_step_loads_none_of_the_libraries_that_the_image_has_for_hooks() -> None:
+    """This imports every module that the step may load on demand. Only the storage steps run in other pods."""
+    files = [file.relative_to(ROOT).with_suffix("") for file in (ROOT / "guards").rglob("[a-z]*.py")]
+    parts = [file.parts for file in files if file.parts[1] != "simulator"]
+    modules = [".".join(each) for each in parts if each[1] != "storage" or each[-1] in ("copies", "profile")]
+    loaded = set(python("-c", f"import sys, {', '.join(modules)}; print(*sys.modules)").stdout.split())
+    assert {"guards.steps", "guards.kube.api.kubeconfig", "guards.storage.copies"} <= loaded
+    assert not loaded & {"kubernetes", "websocket", "aiohttp", "requests"}
+
+
+@pytest.mark.thorough
 def test_watch_only_step_does_not_import_remediation_code() -> None:
     loaded = set(python("-c", "import sys, guards.start; print(*sys.modules)").stdout.split())
     assert loaded & {"guards.steps", "guards.runner.remediator", "grpclib", "cryptography"} == {"guards.steps"}

@@ -20,7 +20,7 @@ EXPORT = ("-m", "workflows", "export", "--check")
 def programs(sizes: Sizes) -> Iterator[Row]:
     bare, step, hera, export = (python(*command, times=sizes.times) for command in (BARE, STEP, HERA, EXPORT))
     yield Row("start of a step: interpreter and imports", f"{step:.2f} s = {step / bare:.0f}x bare python", "0.3 s")
-    yield Row("dependencies in the image, without byte code", f"{megabytes():.0f} MB", "45 MB")
+    yield Row("dependencies in the image, without byte code", f"{megabytes():.0f} MB", "135 MB")
     yield Row("export --check", f"{export:.2f} s = {export / hera:.2f}x import hera", "1.2x")
 
 

@@ -104,10 +104,13 @@ def test_image_lock_file_pins_its_dependencies_by_hash_and_omits_those_that_only
     unmarked = [each.partition(";")[0] for each in dependencies]  # the image has its own Python
     assert step == unmarked[: len(step)], "said twice, for pip cannot take one from the other"
     extras = chain.from_iterable(project["optional-dependencies"].values())
-    base, laptop = _names(step), _names([*dependencies[len(step) :], *extras])
+    hooks = recipe["dependency-groups"]["hooks"]
+    assert set(hooks) <= set(dependencies)
+    base = _names([*step, *hooks])
+    laptop = _names([*dependencies, *extras]) - base
     lock = build.LOCK.read_text()
     named = set(re.findall(r"^([a-z0-9.-]+)==", lock, re.MULTILINE))
-    assert base <= named
+    assert base | {"kubernetes", "websocket-client"} <= named
     assert not laptop & named
     blocks = re.split(r"^(?=[a-z0-9.-]+==)", lock, flags=re.MULTILINE)[1:]
     assert all("--hash=sha256:" in block for block in blocks)

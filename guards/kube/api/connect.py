@@ -31,7 +31,7 @@ def connect(
     asked = kubeconfig or context or environ.get("KUBECONFIG")
     if not asked and _in_pod(environ, service_account):
         return in_cluster(environ, service_account, monotonic)
-    from guards.kube.api.kubeconfig import from_kubeconfig  # its dependencies are not in the step image
+    from guards.kube.api.kubeconfig import from_kubeconfig  # a step in a pod never needs it
 
     return from_kubeconfig(kubeconfig, context, environ)
 

@@ -1,8 +1,8 @@
 """Load a kubeconfig: select the context as kubectl does, and read it with the official client, including plugins.
 
 The official client takes current-context from the *last* file, so with two files it may use a different cluster than
-kubectl. The context is therefore selected here and passed by name. No other module imports that client, and the step
-image omits it: with its dependencies it is six times the size of everything that a step needs.
+kubectl. The context is therefore selected here and passed by name. No other module imports that client: it is slow
+to load, and the step image has it only for hooks.
 """
 
 import difflib
@@ -117,7 +117,7 @@ def _load(source: str, context: str) -> "Configuration":
     try:
         from kubernetes.client import Configuration
         from kubernetes.config import kube_config
-    except ImportError as error:  # the step image omits it
+    except ImportError as error:
         needs = "a kubeconfig is read by the official Kubernetes client, which is not installed"
         raise NotConfigured(f"{source}: {needs} ({error}). Next: pip install kubernetes") from error
 

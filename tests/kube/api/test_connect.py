@@ -129,7 +129,6 @@ def test_pod_uses_kubeconfig_only_if_requested_or_service_account_is_missing(
 def test_kubeconfig_without_kubernetes_package_fails_with_install_hint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The step image does not contain the `kubernetes` package."""
     monkeypatch.setitem(sys.modules, "kubernetes.client", None)
     file = kubeconfig(tmp_path / "c", "a", "a")
     with pytest.raises(NotConfigured, match=r"c: .* is not installed.*Next: pip install kubernetes"):
