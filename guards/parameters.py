@@ -20,6 +20,7 @@ from guards.shared.durations import parse_duration
 from guards.shared.hooks import parse_hooks
 from guards.shared.preconditions import parse_probes, valid_waiver
 from guards.shared.stages import Stage
+from guards.shared.storage import parse_storage
 from guards.shared.windows import parse_windows
 
 CONTRACT = "1"
@@ -170,6 +171,11 @@ def _hooks(text: str) -> str:
     return text
 
 
+def _storage(text: str) -> str:
+    parse_storage(text)
+    return text
+
+
 def _probes(text: str) -> str:
     parse_probes(text)
     return text
@@ -311,6 +317,9 @@ class Parameters(BaseModel):
     )
     hooks: Annotated[str, AfterValidator(_hooks)] = _knob(
         "", description="Enforce mode: the names of hooks, as JSON by pool and phase.", json_schema_extra={"own": True}
+    )
+    storage: Annotated[str, AfterValidator(_storage)] = _knob(
+        "", description="Enforce mode: the storage systems, as JSON.", json_schema_extra={"own": True}
     )
     preconditions: Annotated[str, AfterValidator(_probes)] = _knob(
         "", description="Enforce mode: comma-separated probes to run before a permit.", json_schema_extra={"own": True}

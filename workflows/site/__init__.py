@@ -12,6 +12,7 @@ from workflows.site.clusters import (
 from workflows.site.hooks import Hook
 from workflows.site.installation import Argo, EventBus, Events, Image, JetStream, Remediation
 from workflows.site.model import Site, SiteError, SiteFile, load, schema
+from workflows.site.storage import Storage
 
 __all__ = [
     "RESERVED_OVERLAYS",
@@ -31,6 +32,7 @@ __all__ = [
     "Site",
     "SiteError",
     "SiteFile",
+    "Storage",
     "load",
     "schema",
 ]

@@ -42,6 +42,7 @@ from workflows.site.hooks import Hooks
 from workflows.site.image_factory import ImageFactory
 from workflows.site.preconditions import ClusterPreconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
+from workflows.site.storage import StorageList
 
 RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
 """The folder names under overlay/management that `export` uses for the orchestrator's own manifests, so a cluster's
@@ -290,6 +291,11 @@ class Cluster(Part):
     """Where this cluster's runs wait for a person's approval.
 
     Each key set here overrides the same key of the top-level `approval`.
+    """
+    storage: StorageList = ()
+    """Storage systems of this cluster, in addition to the top-level `storage`.
+
+    An entry replaces a top-level one of the same kind and namespace.
     """
     checks: Checks = ()
     """Health checks for this cluster, in addition to the top-level `checks`."""

@@ -10,6 +10,7 @@ from pydantic.alias_generators import to_camel
 from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify as _Notify
 from guards.shared.check_specs import TENANT
+from guards.shared.storage import Disks, StorageKind
 
 DNS_LABEL = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
 KIND = r"^[A-Z][A-Za-z0-9]{0,62}$"
@@ -37,7 +38,11 @@ CHECKED_CLUSTER = r"^(workload|management)$"
 GROUP_VERSION = f"^({OBJECT_NAME[1:-1]}/)?{API_VERSION[1:]}"
 RESOURCE = r"^[a-z][-a-z0-9]{0,62}$"
 LOCATION = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
+STORAGE_KIND = rf"^({'|'.join(StorageKind)})$"
+DISKS = rf"^({'|'.join(Disks)})$"
 FORMS = {
+    STORAGE_KIND: f"one of {', '.join(StorageKind)}",
+    DISKS: "wiped if a replacement erases the data disks or leaves them behind, or kept if they return with their data",
     LOCATION: "FILE:ATTRIBUTE, such as hooks/rook.py:record",
     CHECKED_CLUSTER: "workload or management",
     GROUP_VERSION: "an API version like ceph.rook.io/v1 or v1",

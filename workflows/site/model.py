@@ -22,6 +22,7 @@ from guards.parameters import Notify, Scope
 from guards.shared.canary import parse_canary, pool_key
 from guards.shared.check_specs import encode
 from guards.shared.hooks import Phase
+from guards.shared.storage import encode_storage
 from workflows.site.canary import Approval, Level, Soak, canary_parameter
 from workflows.site.check_mistakes import lost_negations
 from workflows.site.checks import FOR_EXPORT, Checks, checks_of, require_valid_checks
@@ -53,6 +54,7 @@ from workflows.site.pods import PodTemplate
 from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
 from workflows.site.shorthand import written_out
+from workflows.site.storage import StorageList, entries_of
 from workflows.yamls.input_files import OverLimit, parse, read_text
 from workflows.yamls.located import Node
 from workflows.yamls.mistakes import mistakes
@@ -92,6 +94,8 @@ class Site(Part):
     """
     approval: Approval | None = None
     """Enforce mode: the points at which a run waits until a person approves."""
+    storage: StorageList = ()
+    """Enforce mode: the storage systems that keep data on the machines' disks. See docs/storage.md."""
     checks: Checks = ()
     """Enforce mode: health checks that must pass before each healthy machine is removed, and after the last machine is
     replaced. See docs/checks.md.
@@ -388,6 +392,8 @@ class Site(Part):
             own["checks"] = encode(checks)
         if hooks := hooks_parameter(self, cluster):
             own["hooks"] = hooks
+        if entries := entries_of(self, cluster):
+            own["storage"] = encode_storage(entries)
         if self.sync_period:
             own["syncPeriod"] = self.sync_period
         return own | {"enforce": "true"} | ({"workerOrder": order} if order else {})

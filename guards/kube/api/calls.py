@@ -21,6 +21,8 @@ from guards.kube.errors import KubeError, Unreachable
 from guards.kube.ports import Object
 
 T = TypeVar("T")
+Body = Object | list[Object]
+"""The body of a write. In a PATCH, a mapping is a merge patch and a list is a JSON patch."""
 
 SHORTEST_SECRET = 8
 """The minimum length in bytes of a credential that is redacted.
@@ -96,7 +98,7 @@ class Calls:
             self._sleep(delay)
         raise error
 
-    def write(self, method: str, path: str, body: Object, what: str, stored: Callable[[Response, str], T]) -> T:
+    def write(self, method: str, path: str, body: Body, what: str, stored: Callable[[Response, str], T]) -> T:
         """Send a write request exactly once, without retries.
 
         The function `stored` turns a 2xx response into the return value. It raises Unreachable if the response is not
@@ -158,8 +160,10 @@ class Calls:
             self.clock.observe(answer.headers.get("Date"), sent)
         return answer
 
-    def _exchange(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
+    def _exchange(self, method: str, path: str, body: Body | None, budget: Budget) -> Response:
         transport, headers = self._transport(), self._headers()  # a credential plugin can be slow
+        if method == "PATCH":
+            headers["Content-Type"] = f"application/{'json' if isinstance(body, list) else 'merge'}-patch+json"
         if self.stop.is_set():
             raise Unreachable("this client is closed")
         left = budget.left()

@@ -15,7 +15,7 @@ from urllib.parse import quote, urlencode
 
 from guards.kube.access import ROLLOUT_PERMIT, Kind
 from guards.kube.api import answers
-from guards.kube.api.calls import Calls
+from guards.kube.api.calls import Body, Calls
 from guards.kube.api.clock import ServerClock, steady
 from guards.kube.api.endpoint import Connection
 from guards.kube.api.lists import Expired, Pager, Versions, read_pages
@@ -134,6 +134,10 @@ class Client:
         collection = _path(kind, "", namespace)
         return read_pages(fetch, lambda v: self._versions.accept(collection, v, what), read, what, namespace)
 
+    def raw(self, path: str) -> bytes:
+        """Return the body of a GET of any path, such as a Service's proxy. The caller escapes the path."""
+        return self._calls.read(path, f"get {path}").body
+
     def went_back(self) -> str:
         return self._versions.went_back
 
@@ -189,6 +193,20 @@ class Client:
             f"{_path(kind, version, namespace, name)}{subresource}?{urlencode(query)}",
             body,
             what,
+            _the_one(kind, version, namespace, name),
+        )
+
+    def patch(self, kind: Kind, namespace: str, name: str, patch: Body) -> Object:
+        """Apply a merge patch (a mapping) or a JSON patch (a list), and return the stored object.
+
+        To bind it to an object or a state, include `metadata.uid` or `metadata.resourceVersion`, or a `test` operation.
+        """
+        version = self.served_version(kind)
+        return self._calls.write(
+            "PATCH",
+            f"{_path(kind, version, namespace, name)}?{urlencode(_STRICT)}",
+            patch,
+            f"patch {kind.resource} {namespace and f'{namespace}/'}{name}",
             _the_one(kind, version, namespace, name),
         )
 

@@ -1,0 +1,67 @@
+"""The `storage` of the config file. Attribute docstrings become the schema and the reference page."""
+
+from datetime import timedelta
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, Field, model_validator
+
+from guards.shared.durations import parse_duration
+from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
+from workflows.site.forms import DISKS, FORMS, STORAGE_KIND, Duration, Name, Part
+
+
+def _usable_grace(text: str) -> str:
+    if not timedelta(seconds=10) <= parse_duration(text) <= timedelta(hours=12):
+        raise ValueError(f"{text!r} is out of range, expected 10s to 12h")
+    return text
+
+
+class Storage(Part):
+    """A storage system of a workload cluster. It brings its checks, steps, waivers and permissions."""
+
+    kind: Annotated[str, Field(pattern=STORAGE_KIND)]
+    """`rook`, `longhorn` or `cloudnativepg`. Longhorn was never tested with attached volumes."""
+    disks: Annotated[str, Field(pattern=DISKS)]
+    """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.
+    With `kept`, nothing is destroyed, and the rollout waits for them to return.
+    """
+    namespace: Name | None = None
+    """Namespace of the Ceph cluster or of Longhorn. Defaults to `rook-ceph` or `longhorn-system`.
+
+    `cloudnativepg` covers all namespaces.
+    """
+    grace: Annotated[Duration, AfterValidator(_usable_grace)] = "5m"
+    """How long a disk that survived may take to return once the new Node is Ready. Nothing is discarded earlier."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _says_what_happens_to_disks(cls, given: Any) -> Any:
+        if isinstance(given, dict) and "disks" not in given:
+            raise ValueError(f"disks is missing and has no default; expected {FORMS[DISKS]} (docs/storage.md)")
+        return given
+
+    @model_validator(mode="after")
+    def _namespace_applies(self) -> "Storage":
+        if self.namespace and not NAMESPACES[StorageKind(self.kind)]:
+            raise ValueError(f"{self.kind} covers all namespaces; remove namespace")
+        return self
+
+    def spec(self) -> Entry:
+        kind, seconds = StorageKind(self.kind), int(parse_duration(self.grace).total_seconds())
+        return Entry(kind, Disks(self.disks), self.namespace or NAMESPACES[kind], seconds)
+
+
+def _no_twins(listed: tuple[Storage, ...]) -> tuple[Storage, ...]:
+    names = [each.spec().name for each in listed]
+    if twin := next((each for each in listed if names.count(each.spec().name) > 1), None):
+        raise ValueError(f"{twin.kind} is listed more than once for the same namespace; keep one entry")
+    return listed
+
+
+StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_no_twins)]
+
+
+def entries_of(site: Any, cluster: Any) -> tuple[Entry, ...]:
+    """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
+    entries = (each.spec() for each in (*site.storage, *cluster.storage))
+    return tuple({entry.name: entry for entry in entries}.values()) if site.enforces(cluster) else ()
