@@ -24,6 +24,10 @@ class Grant:
 
 HEARTBEATS = (Grant("coordination.k8s.io", ("leases",), ("list",), "kube-node-lease"),)
 """What a run needs to read the Node Leases."""
+LOCAL_VOLUMES = (Grant("", ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), ("list",)),)
+"""What `preconditions.localVolumes` needs to find the node-local volumes."""
+DISRUPTION_BUDGETS = (Grant("policy", ("poddisruptionbudgets",), ("list",)), Grant("", ("pods",), ("list",)))
+"""What `preconditions.disruptionBudgets` needs."""
 
 
 def connected_key(namespace: str, cluster: str) -> str:
