@@ -19,6 +19,11 @@ def cli(poll: Poll, verb: str, flags: str = "") -> str:
     return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
 
 
+def submit(poll: Poll, flags: str = "") -> str:
+    """Return the command for another run. It repeats `--acknowledge`, without which `last-run` may refuse it."""
+    return cli(poll, "submit", f"{flags} {'--acknowledge' * poll.parameters.acknowledge}".strip())
+
+
 def kubectl(poll: Poll, arguments: str) -> str:
     """Return a kubectl command in the Cluster's namespace."""
     return f"kubectl -n {poll.snapshot.cluster.namespace} {arguments}"
