@@ -58,6 +58,21 @@ def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_opera
     assert_no_violation(draw(seed))
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(875, id="approval beside a held repair"),
+        pytest.param(1047, id="submit printed by an acknowledged run"),
+        pytest.param(1437, id="suspended during a grant"),
+        pytest.param(1827, id="override of an up-to-date machine"),
+        pytest.param(1968, id="in-place updates pass over a broken member"),
+    ],
+)
+def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
+    assert_no_violation(draw(seed))
+
+
 @pytest.mark.parametrize("seed", seeds(1, 5, 40))
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
