@@ -1,0 +1,130 @@
+"""Changes to Longhorn's objects, as data: the step applies them, or prints them for a person."""
+
+import json
+import shlex
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from guards.kube.ports import Object
+from guards.storage.longhorn.profile import GROUP
+from guards.storage.longhorn.record import Recorded
+from guards.storage.longhorn.state import INHERITED, Disk, Node, Replica, path_of
+
+
+@dataclass(frozen=True, slots=True)
+class Patch:
+    text: str
+    node: Node
+    operations: tuple[Object, ...]
+    """A JSON patch. It starts with tests of the Node's UID, and of the UUID of each disk that it takes away."""
+
+
+@dataclass(frozen=True, slots=True)
+class Delete:
+    text: str
+    target: Node | Replica
+
+
+Change = Patch | Delete
+
+
+def kubectl(namespace: str, verb: str, plural: str, *words: str) -> str:
+    return shlex.join(["kubectl", "-n", namespace, verb, f"{plural}.{GROUP}", *words])
+
+
+def merge_command(namespace: str, plural: str, name: str, patch: Object) -> str:
+    return kubectl(namespace, "patch", plural, name, "--type=merge", "-p", json.dumps(patch, separators=(",", ":")))
+
+
+def command(namespace: str, change: Change) -> str:
+    if isinstance(change, Delete):
+        plural = "nodes" if isinstance(change.target, Node) else "replicas"
+        return kubectl(namespace, "delete", plural, change.target.name, "--ignore-not-found")
+    patch = json.dumps(change.operations, separators=(",", ":"))
+    return kubectl(namespace, "patch", "nodes", change.node.name, "--type=json", "-p", patch)
+
+
+def commands(namespace: str, changes: Iterable[Change]) -> str:
+    return " && ".join(command(namespace, each) for each in changes)
+
+
+def delete_replica(replica: Replica) -> Delete:
+    return Delete(f"delete replica {replica.name} of volume {replica.volume} on disk {replica.disk}", replica)
+
+
+def delete_node(node: Node) -> Delete:
+    return Delete(f"delete Longhorn Node {node.name}", node)
+
+
+def retire(node: Node) -> list[Change]:
+    return [disable_node(node), delete_node(node)]
+
+
+def disable_node(node: Node) -> Patch:
+    return _patch(f"disable scheduling on Longhorn Node {node.name}", node, (), [_set("/spec/allowScheduling", False)])
+
+
+def disable_disks(node: Node, disks: list[Disk]) -> Patch:
+    operations = [_set(f"{_pointer(each.name)}/allowScheduling", False) for each in disks]
+    return _patch(f"disable scheduling on {_named(node, disks)}", node, disks, operations)
+
+
+def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
+    """Replace disabled disks by new ones at their paths, in one patch, so that an interruption loses none.
+
+    They need new names, because Longhorn remembers the UUID of each name.
+    """
+    operations: list[Object] = []
+    for disk in disks:
+        spec = disk.spec | {"allowScheduling": old.by_uuid[disk.uuid].schedulable, "evictionRequested": False}
+        operations += [{"op": "remove", "path": _pointer(disk.name)}, _set(_pointer(_name(disk.uuid)), spec)]
+    return _patch(f"replace {_named(node, disks)}", node, disks, operations)
+
+
+def inherit(node: Node, old: Recorded) -> Patch:
+    """Give a new Longhorn Node the disks, tags and scheduling of its predecessor. It keeps what it already has."""
+    by_path = {each.path: each for each in node.disks}
+    disks = {each.name: each.spec for each in node.disks}
+    for disk in old.disks:
+        name, spec = _name(disk.uuid), disk.spec
+        if same := by_path.get(path_of(spec)):
+            tags = sorted({*(same.spec.get("tags") or ()), *spec.get("tags", ())})
+            name, spec = same.name, same.spec | spec | {"path": same.spec["path"], "tags": tags}
+        disks[name] = spec | {"allowScheduling": disk.schedulable}
+    operations = [
+        _set("/metadata/annotations", {**node.annotations, INHERITED: old.uid}),
+        _set("/spec/tags", sorted({*node.tags, *old.tags})),
+        _set("/spec/allowScheduling", node.schedulable and old.schedulable),
+        _set("/spec/disks", disks),
+    ]
+    return _patch(f"give Longhorn Node {node.name} the disks and tags of {old.node}", node, (), operations)
+
+
+def _patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
+    tests = [holds("/metadata/uid", node.uid)]
+    tests += [holds(f"/status/diskStatus/{_escaped(each.name)}/diskUUID", each.uuid) for each in disks]
+    return Patch(text, node, (*tests, *operations))
+
+
+def holds(path: str, value: str) -> Object:
+    return {"op": "test", "path": path, "value": value}
+
+
+def _set(path: str, value: object) -> Object:
+    return {"op": "add", "path": path, "value": value}
+
+
+def _pointer(disk: str) -> str:
+    return f"/spec/disks/{_escaped(disk)}"
+
+
+def _escaped(key: str) -> str:
+    return key.replace("~", "~0").replace("/", "~1")
+
+
+def _name(old_uuid: str) -> str:
+    return f"disk-{old_uuid[:8]}"
+
+
+def _named(node: Node, disks: list[Disk]) -> str:
+    return f"the disks {', '.join(each.path for each in disks)} of Longhorn Node {node.name}"

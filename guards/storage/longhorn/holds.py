@@ -1,0 +1,74 @@
+"""The volumes that hold a machine, because its replacement would cost a copy that Longhorn cannot make up for."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from guards.storage.copies import LastCopy
+from guards.storage.longhorn.changes import kubectl, merge_command
+from guards.storage.longhorn.profile import DRAIN_POLICY
+from guards.storage.longhorn.state import Replica, State, Volume
+
+_BLOCKS = "block-if-contains-last-replica"
+_REBUILD = {"offlineRebuilding": "enabled"}
+
+
+def when_wiped(state: State, rebuilds_offline: bool) -> Iterator[LastCopy]:
+    """`rebuilds_offline` is Longhorn's global setting, which a volume can override."""
+    for volume, replicas in _in_use(state):
+        copies = [each.node for each in replicas if state.is_copy(each)]
+        rebuilds = {"enabled": True, "disabled": False}.get(volume.offline_rebuilding, rebuilds_offline)
+        for node in sorted({each.node for each in replicas}):
+            if not set(copies) - {node}:
+                yield _hold(node, volume, f"has no healthy replica on another Node. Next: {_spread(state, volume)}")
+            elif volume.state == "detached" and not rebuilds:
+                enable = merge_command(state.namespace, "volumes", volume.name, {"spec": _REBUILD})
+                yield _hold(node, volume, f"is detached, so Longhorn would not rebuild its replica. Next: {enable}")
+            elif volume.state == "detached" and node in copies and len(copies) < volume.replicas:
+                yield _hold(node, volume, f"is detached and lacks a replica. Next: {_why(state, volume)}")
+        if volume.sharded:
+            for node in sorted(name for name, each in state.nodes.items() if each.disks):
+                yield _hold(node, volume, "is erasure-coded, which is not supported. Next: back it up")
+
+
+def when_kept(state: State, drain_policy: str) -> Iterator[LastCopy]:
+    """A kept disk loses nothing. But by default, Longhorn blocks the drain of a last replica for ever."""
+    if drain_policy not in (_BLOCKS, ""):
+        return
+    allow = merge_command(state.namespace, "settings", DRAIN_POLICY, {"value": "allow-if-replica-is-stopped"})
+    for volume, replicas in _in_use(state):
+        copies = {each.node for each in replicas if state.is_copy(each)}
+        if len(copies) == 1:
+            way_out = f"{_spread(state, volume)}; or accept an outage, stop its workload and run: {allow}"
+            yield _hold(copies.pop(), volume, f"has its last replica here, which blocks the drain. Next: {way_out}")
+
+
+def _in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
+    """Return each volume with those of its replicas that may hold data."""
+    replicas = defaultdict(list)
+    for each in state.replicas:
+        if each.used and each.node and not each.deleting:
+            replicas[each.volume].append(each)
+    return [(volume, replicas[name]) for name, volume in sorted(state.volumes.items()) if not volume.deleting]
+
+
+def _spread(state: State, volume: Volume) -> str:
+    """Return how a volume gets a replica on another Node."""
+    if volume.faulted:
+        return f"salvage, restore or delete it; {kubectl(state.namespace, 'describe', 'volumes', volume.name)}"
+    nodes = [each.node for each in state.replicas if each.volume == volume.name and state.is_copy(each)]
+    if len(nodes) < volume.replicas and not (nodes and volume.state == "detached"):
+        return _why(state, volume)
+    spec = {"numberOfReplicas": max(len(nodes) + 1, volume.replicas), "replicaSoftAntiAffinity": "disabled"}
+    spec |= _REBUILD if volume.state == "detached" or volume.strict_local else {}
+    spec |= {"dataLocality": "best-effort"} if volume.strict_local else {}
+    first = "stop its workload, then " if volume.strict_local and volume.state != "detached" else ""
+    return first + merge_command(state.namespace, "volumes", volume.name, {"spec": spec})
+
+
+def _why(state: State, volume: Volume) -> str:
+    replicas = kubectl(state.namespace, "get", "replicas", "-l", f"longhornvolume={volume.name}")
+    return f"wait for the rebuild, which needs a Ready Node with room; {replicas}"
+
+
+def _hold(node: str, volume: Volume, text: str) -> LastCopy:
+    return LastCopy(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}")

@@ -1,0 +1,65 @@
+"""The checks, waivers and permissions of `kind: longhorn`."""
+
+from guards.shared.check_specs import Check, ObjectCheck
+from guards.shared.hooks import Phase
+from guards.shared.storage import Disks, Entry
+from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS, Grant
+from guards.storage.profile import Profile, Step
+
+GROUP, VERSION = "longhorn.io", "v1beta2"
+MANAGER = "longhorn-manager"
+"""The name of the DaemonSet that writes every status, and the `app` label of its pods."""
+DRAIN_POLICY, OFFLINE_REBUILDING = "node-drain-policy", "offline-replica-rebuilding"
+
+# A detached volume reports nothing about its replicas. `holds` judges those.
+_VOLUMES = (
+    "object.status.robustness == 'healthy' || "
+    "(object.status.state == 'detached' && object.status.robustness == 'unknown')"
+)
+# The disks of a deleted Node keep their last condition. One without disks stores nothing, so it may stay.
+_NODES = (
+    "has(object.spec.disks) && size(object.spec.disks) > 0 ? "
+    "object.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True') && object.spec.disks.all(name, "
+    "object.status.diskStatus[name].conditions.exists(c, c.type == 'Ready' && c.status == 'True')) : "
+    "object.status.conditions.exists(c, c.type == 'Ready' && (c.status == 'True' || c.reason == 'KubernetesNodeGone'))"
+)
+_MANAGERS = "object.status.numberReady > 0 && object.status.numberReady == object.status.desiredNumberScheduled"
+
+
+def profile(entry: Entry) -> Profile:
+    namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
+    after = "replace the wiped Longhorn disks" if wiped else "wait for the Longhorn disks to return"
+    changes = (
+        Grant(GROUP, ("nodes",), ("patch", "delete"), namespace),
+        Grant(GROUP, ("replicas",), ("delete",), namespace),
+    )
+    return Profile(
+        checks=_checks(namespace),
+        steps={
+            Phase.BEFORE_MACHINE: Step("record the Node's Longhorn disks and tags"),
+            Phase.AFTER_MACHINE: Step(after, changes=wiped),
+        },
+        waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
+        reads=(
+            Grant(GROUP, ("nodes", "replicas", "volumes"), ("list",), namespace),
+            Grant(GROUP, ("settings",), ("get",), namespace, (OFFLINE_REBUILDING if wiped else DRAIN_POLICY,)),
+            Grant("", ("pods",), ("list",), namespace),
+            Grant("", ("nodes",), ("list",)),
+            *(HEARTBEATS if wiped else ()),
+        ),
+        changes=changes if wiped else (),
+        tested="Longhorn is tested on sample objects only: no volume was ever attached or rebuilt.",
+    )
+
+
+def _checks(namespace: str) -> tuple[Check, ...]:
+    api = f"{GROUP}/{VERSION}"
+    volumes = ObjectCheck(api, "Volume", "volumes", _VOLUMES, namespace, secret=KUBECONFIGS, allow_empty=True)
+    nodes = ObjectCheck(api, "Node", "nodes", _NODES, namespace, secret=KUBECONFIGS)
+    managers = ObjectCheck("apps/v1", "DaemonSet", "daemonsets", _MANAGERS, namespace, MANAGER, secret=KUBECONFIGS)
+    # A dead machine fails the last two until it is replaced. Longhorn reads each disk every 30 s.
+    return (
+        Check("volumes", 120, volumes),
+        Check("disks", 60, nodes, skip_for_repair=True),
+        Check("managers", 60, managers, skip_for_repair=True),
+    )
