@@ -23,6 +23,11 @@ class Copies:
     covered: frozenset[str] = frozenset()
     """The claims, as `NAMESPACE/NAME`, whose node-local volumes this system looks after."""
     last: tuple[LastCopy, ...] = ()
+    lifted: frozenset[str] = frozenset()
+    """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the operator lifts during a drain.
+
+    Unlike `Profile.waivers`, they are exact, for a system whose budgets no pattern can tell from others.
+    """
 
 
 def copies_of(entry: Entry, reader: Client) -> Copies:

@@ -9,6 +9,11 @@ from guards.shared.hooks import Phase
 from guards.shared.storage import Entry
 from guards.shared.workload_access import Grant
 
+STEP_READS = (Grant("", ("nodes",), ("get",)),)
+"""What the read-only account needs for any system that has steps."""
+TIME_TO_END = 180
+"""The seconds between a step's patience and its hook's timeout, for starting the pod and undoing a preparation."""
+
 
 @dataclass(frozen=True, slots=True)
 class Step:
@@ -32,6 +37,17 @@ class Profile:
     """What the account of the steps that change something needs."""
     tested: str = ""
     """How far the system was tested, if not completely. Shown wherever it is offered."""
+    manual: str = ""
+    """What a person does after a machine of which there is no record."""
+
+    @property
+    def changes_anything(self) -> bool:
+        return any(step.changes for step in self.steps.values())
+
+
+def patience(entry: Entry, phase: Phase) -> int:
+    """Return for how many seconds a step asks again after a refusal."""
+    return entry.grace_seconds + 600 if phase is Phase.AFTER_MACHINE else 300
 
 
 def profile_of(entry: Entry) -> Profile:

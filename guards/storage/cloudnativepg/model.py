@@ -1,0 +1,95 @@
+"""The facts about CloudNativePG from which `rules` decides."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+
+class Instance(NamedTuple):
+    """A PostgreSQL instance. The operator reuses the name of a destroyed one, so this is no identity."""
+
+    namespace: str
+    cluster: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cluster:
+    namespace: str
+    name: str
+    uid: str
+    instances: int
+    hibernated: bool
+    primary: str
+    target: str
+    """The instance that is to be primary, or `pending` during a failover."""
+    switching: bool
+    """Whether the phase is that of a switchover or failover."""
+    answering: frozenset[str]
+    """The instances from which the operator last got a timeline, which only a running PostgreSQL reports."""
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part:
+    """A claim, pod or Job of an instance."""
+
+    instance: Instance
+    name: str
+    uid: str
+    version: str
+    deleting: bool
+    owner: str
+    """The UID of the Cluster that controls it."""
+
+    def __str__(self) -> str:
+        return f"{self.instance.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class Pod:
+    part: Part
+    node: str
+    ready: bool
+    running: bool
+    """Whether a container runs. That may be only the instance manager, without PostgreSQL."""
+    starting_since: datetime | None
+    """Since when it has run without passing its startup probe. None if it has passed, or if that is unknown."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class State:
+    now: datetime
+    clusters: tuple[Cluster, ...]
+    claims: tuple[Part, ...]
+    pods: Mapping[Instance, Pod]
+    ready_nodes: frozenset[str]
+
+    def cluster_of(self, part: Part) -> Cluster | None:
+        return next((each for each in self.clusters if each.uid == part.owner), None)
+
+    def claims_of(self, instance: Instance) -> list[Part]:
+        return [each for each in self.claims if each.instance == instance]
+
+    def serves(self, instance: Instance) -> bool:
+        """Return whether the instance is Ready on a Ready Node, and none of its claims is being deleted."""
+        pod, claims = self.pods.get(instance), self.claims_of(instance)
+        whole = bool(claims) and not any(each.deleting for each in claims)
+        return whole and pod is not None and pod.ready and pod.node in self.ready_nodes
+
+
+@dataclass(frozen=True, slots=True)
+class Recorded:
+    """An instance that had a volume on the machine's disks."""
+
+    instance: Instance
+    claims: tuple[str, ...]
+    """The UIDs of all its claims."""
+    volumes: tuple[str, ...]
+    """The UIDs of its PersistentVolumes on that machine."""

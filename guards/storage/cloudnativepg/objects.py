@@ -1,0 +1,92 @@
+"""Read CloudNativePG's objects."""
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from guards.kube.access import Kind
+from guards.kube.api.client import Client
+from guards.kube.fields import (
+    annotation,
+    at,
+    controller,
+    instant,
+    is_deleting,
+    items,
+    label,
+    mapping,
+    replicas,
+    required,
+    text,
+    whole,
+)
+from guards.kube.ports import Object
+from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, State
+from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
+from guards.storage.volumes import CLAIM, POD, Node, is_ready
+
+CLUSTER = Kind("Cluster", GROUP, "clusters", ("v1",))
+JOB = Kind("Job", "batch", "jobs", ("v1",))
+INSTANCE_LABEL = "cnpg.io/instanceName"
+
+
+def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
+    """Read the pods before the claims: a pod whose claims are then missing cannot belong to a newer instance."""
+    pods = [each for each in reader.list(POD, namespace, INSTANCE_LABEL, _pod) if each]
+    claims = parts(reader, CLAIM, namespace)
+    clusters = reader.list(CLUSTER, namespace, "", _cluster)
+    return State(
+        now=reader.now() + reader.server_ahead(),
+        clusters=tuple(clusters),
+        claims=tuple(claims),
+        pods={each.part.instance: each for each in pods},
+        ready_nodes=frozenset(node.name for node in nodes if node.ready),
+    )
+
+
+def parts(reader: Client, kind: Kind, namespace: str) -> list[Part]:
+    return [each for each in reader.list(kind, namespace, INSTANCE_LABEL, _part) if each]
+
+
+def _part(item: Object) -> Part | None:
+    """Return None for an object that no Cluster controls, such as a detached claim or the pod of a Job."""
+    owner = controller(item) or {}
+    if text(owner, "kind") != CLUSTER.name or not text(owner, "apiVersion").startswith(f"{GROUP}/"):
+        return None
+    namespace = required(item, "metadata", "namespace")
+    return Part(
+        instance=Instance(namespace, required(owner, "name"), label(item, INSTANCE_LABEL) or ""),
+        name=required(item, "metadata", "name"),
+        uid=required(item, "metadata", "uid"),
+        version=text(item, "metadata", "resourceVersion"),
+        deleting=is_deleting(item),
+        owner=required(owner, "uid"),
+    )
+
+
+def _pod(item: Object) -> Pod | None:
+    if (part := _part(item)) is None:
+        return None
+    statuses = items(item, "status", "containerStatuses")
+    postgres = [each for each in statuses if text(each, "name") == "postgres"] or statuses  # not a mesh's sidecar
+    running = next((each for each in postgres if at(each, "state", "running") is not None), None)
+    return Pod(part, text(item, "spec", "nodeName"), is_ready(item), running is not None, _starting_since(running))
+
+
+def _starting_since(container: Object | None) -> datetime | None:
+    starting = container is not None and container.get("started") is False
+    return instant(container, "state", "running", "startedAt") if container and starting else None
+
+
+def _cluster(item: Object) -> Cluster:
+    reported = mapping(item, "status", "instancesReportedState")
+    return Cluster(
+        namespace=required(item, "metadata", "namespace"),
+        name=required(item, "metadata", "name"),
+        uid=required(item, "metadata", "uid"),
+        instances=replicas(item, "spec", "instances"),
+        hibernated=annotation(item, HIBERNATION) == "on",
+        primary=text(item, "status", "currentPrimary"),
+        target=text(item, "status", "targetPrimary"),
+        switching=text(item, "status", "phase") in ("Switchover in progress", "Failing over"),
+        answering=frozenset(name for name in reported if whole(reported, name, "timeLineID")),
+    )

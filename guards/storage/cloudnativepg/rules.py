@@ -1,0 +1,154 @@
+"""Decide which instances are last copies, and whether a recorded one may be destroyed. No I/O."""
+
+from collections.abc import Collection, Iterable, Iterator
+from datetime import timedelta
+
+from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, Recorded, State
+from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
+from guards.storage.copies import LastCopy
+from guards.storage.steps import Refused
+from guards.storage.volumes import LocalVolume, Volume
+
+STARTUP = timedelta(minutes=2)
+"""How long a container may run without PostgreSQL before its instance counts as dead.
+
+On an empty directory the instance manager does not exit. It retries until the startup probe gives up, after an hour.
+"""
+
+
+def instances_on(node: str, state: State, volumes: Iterable[LocalVolume]) -> list[Recorded]:
+    """Return the instances that have a volume on this Node's disks."""
+    here = {each.volume.claim_uid: each.volume.uid for each in volumes if each.node == node}
+    found = []
+    for instance in sorted({claim.instance for claim in state.claims if claim.uid in here}):
+        claims = tuple(claim.uid for claim in state.claims_of(instance))
+        found.append(Recorded(instance, claims, tuple(here[uid] for uid in claims if uid in here)))
+    return found
+
+
+def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+    """Yield a claim of each instance whose Cluster could not go on without that instance's Node."""
+    for node in sorted({each.node for each in volumes}):
+        lost = [each.instance for each in instances_on(node, state, volumes)]
+        for instance in lost:
+            claim = min(state.claims_of(instance), key=lambda each: each.name)  # PGDATA has the instance's name
+            cluster = state.cluster_of(claim)
+            if cluster and (cause := _why_last(state, cluster, lost)):
+                text = f"claim {claim} on Node {node} may be the last copy of PostgreSQL Cluster {cluster}, {cause}"
+                yield LastCopy(node, str(claim), text)
+
+
+def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> str:
+    kubectl = f"kubectl -n {cluster.namespace} {{}} clusters.{GROUP} {cluster.name}".format
+    others = {claim.instance for claim in state.claims if claim.owner == cluster.uid}.difference(lost)
+    if cluster.hibernated:
+        return f"which is hibernated; resume it: {kubectl('annotate')} --overwrite {HIBERNATION}=off"
+    if not others:
+        more = f"""{kubectl("patch")} --type=merge -p '{{"spec":{{"instances":{cluster.instances + 1}}}}}'"""
+        return f"which has no instance elsewhere; add one that is scheduled to another Node: {more}"
+    if not _is_settled(cluster) or not state.serves(_primary(cluster)):
+        return f"which has no Ready primary; wait for it, or find the cause: {kubectl('describe')}"
+    if not any(state.serves(each) for each in others):
+        return f"which has no Ready instance elsewhere; wait for one, or find the cause: {kubectl('describe')}"
+    return ""
+
+
+def lifted_budgets(state: State) -> frozenset[str]:
+    """Return the PodDisruptionBudgets of the primaries that the operator switches over when their Node is drained."""
+    return frozenset(f"{cluster}-primary" for cluster in state.clusters if cluster.instances > 1)
+
+
+def _primary(cluster: Cluster) -> Instance:
+    return Instance(cluster.namespace, cluster.name, cluster.primary)
+
+
+def _is_settled(cluster: Cluster) -> bool:
+    return cluster.primary == cluster.target and not cluster.switching
+
+
+def intact_claims(state: State, recorded: Recorded) -> list[Part]:
+    """Return the recorded claims whose deletion has not begun."""
+    return [each for each in state.claims if each.uid in recorded.claims and not each.deleting]
+
+
+def keeper_of(state: State, recorded: Recorded, lost: Collection[Recorded]) -> Pod:
+    """Return the pod of the primary that has the data of a dead instance. Raise Refused without that evidence.
+
+    `recorded` has intact claims. `lost` is everything that was recorded on its machine.
+    """
+    instance, claims = recorded.instance, intact_claims(state, recorded)
+    destroy = _destroy(instance)
+    if (cluster := state.cluster_of(claims[0])) is None:
+        raise Refused(f"the Cluster of PostgreSQL instance {instance} no longer exists. Delete its claims yourself")
+    if state.serves(instance):
+        raise Refused(
+            f"PostgreSQL instance {instance} is Ready on its old volumes, so they were not wiped. "
+            "If these disks survive a replacement, set `disks: kept`",
+            final=True,
+        )
+    if _runs(state, cluster, instance):
+        raise Refused(f"PostgreSQL instance {instance} is running. If its volume is lost, run: {destroy}")
+    look = f"kubectl -n {cluster.namespace} describe clusters.{GROUP} {cluster.name}"
+    if instance.name in (cluster.primary, cluster.target):
+        raise Refused(
+            f"PostgreSQL instance {instance} is the primary, or is to become it. "
+            f"Promote another instance, or restore Cluster {cluster} from a backup; see: {look}"
+        )
+    if not _is_settled(cluster):
+        raise Refused(f"PostgreSQL Cluster {cluster} is changing its primary; see: {look}")
+    primary, wiped = _primary(cluster), {uid for each in lost for uid in each.claims}
+    if not state.serves(primary) or any(claim.uid in wiped for claim in state.claims_of(primary)):
+        raise Refused(f"PostgreSQL Cluster {cluster} has no Ready primary on another Node's disks; see: {look}")
+    if new := [claim for claim in state.claims_of(instance) if claim.uid not in recorded.claims]:
+        raise Refused(f"claim {new[0]} of PostgreSQL instance {instance} was not recorded. To delete it too: {destroy}")
+    return state.pods[primary]
+
+
+def _runs(state: State, cluster: Cluster, instance: Instance) -> bool:
+    pod = state.pods.get(instance)
+    if pod is None or not (pod.ready or pod.running):
+        return False
+    never_starts = pod.starting_since is not None and state.now - pod.starting_since >= STARTUP
+    return pod.ready or not never_starts or instance.name in cluster.answering
+
+
+def dead_pod(state: State, recorded: Recorded) -> Part | None:
+    """Return the instance's pod, unless it is going already or a newer instance has taken the name.
+
+    The operator does nothing while a pod is Pending, even one whose claims are gone. Raise Refused if the pod works:
+    someone else has then deleted its claims, and only the pod keeps them.
+    """
+    pod = state.pods.get(instance := recorded.instance)
+    if pod is None or pod.part.deleting or any(each.uid not in recorded.claims for each in state.claims_of(instance)):
+        return None
+    cluster = state.cluster_of(pod.part)
+    if pod.ready or (cluster and instance.name in (cluster.primary, cluster.target)):
+        raise Refused(f"PostgreSQL instance {instance} is Ready or primary, but its claims are deleted. Back it up now")
+    return pod.part
+
+
+def dead_volumes(recorded: Recorded, volumes: Iterable[Volume]) -> list[Volume]:
+    """Return the recorded PersistentVolumes that no other claim has taken. Raise Refused until they are released."""
+    mine = [each for each in volumes if each.uid in recorded.volumes and not each.deleting]
+    if held := [each for each in mine if each.bound and each.claim_uid in recorded.claims]:
+        raise Refused(
+            f"PersistentVolume {held[0].name} is still bound to claim {held[0].claim}; see what keeps that: "
+            f"kubectl -n {held[0].claim.replace('/', ' describe pvc ')}"
+        )
+    return [each for each in mine if not each.claim_uid or each.claim_uid in recorded.claims]
+
+
+def require_return(state: State, recorded: Recorded) -> None:
+    """Raise Refused unless the instance is Ready again, hibernated, or was destroyed by a person."""
+    claims = intact_claims(state, recorded)
+    cluster = state.cluster_of(claims[0]) if claims else None
+    if cluster and not cluster.hibernated and not state.serves(instance := recorded.instance):
+        raise Refused(
+            f"PostgreSQL instance {instance} is not Ready again; see: kubectl -n {instance.namespace} describe pod "
+            f"{instance.name}. Its volumes need a Node that matches their affinity. If they are lost, and another "
+            f"instance is a Ready primary, run `{_destroy(instance)}` and delete their PersistentVolumes"
+        )
+
+
+def _destroy(instance: Instance) -> str:
+    return f"kubectl cnpg destroy -n {instance.namespace} {instance.cluster} {instance.name}"

@@ -1,0 +1,107 @@
+"""Which instances are last copies, what the check accepts, and which rights the accounts get."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from guards.checks.expression import Expression
+from guards.shared.check_specs import ObjectCheck
+from guards.storage.cloudnativepg.profile import profile
+from guards.storage.copies import Copies, copies_of
+from tests.storage.cloudnativepg.world import CLAIMS, KEPT, WIPED, World, ready
+
+
+def copies(world: World) -> Copies:
+    return copies_of(KEPT, world.account(profile(KEPT).reads))
+
+
+def nothing(_: World) -> None:
+    pass
+
+
+def node_down(name: str) -> Callable[[World], None]:
+    return lambda world: world.objects["nodes", name].update(status=ready(False))
+
+
+LAST = {
+    "three Nodes": ("w1 w2 w3", nothing, "", ""),
+    "two Nodes": ("w1 w1 w2", nothing, "", ""),
+    "one instance": ("w1", nothing, "w1:pg-1", """-p '{"spec":{"instances":2}}'"""),
+    "one Node": ("w1 w1", nothing, "w1:pg-1 w1:pg-2", """-p '{"spec":{"instances":3}}'"""),
+    "hibernated": ("w1 w2", World.hibernate, "w1:pg-1 w2:pg-2", "pg --overwrite cnpg.io/hibernation=off"),
+    "the replica is not Ready": ("w1 w2", lambda w: w.pod("pg-2", "w2"), "w1:pg-1", "no Ready instance elsewhere"),
+    "the replica's Node is down": ("w1 w2", node_down("w2"), "w1:pg-1", "no Ready instance elsewhere"),
+    "the primary's Node is down": ("w1 w2", node_down("w1"), "w1:pg-1 w2:pg-2", "no Ready primary"),
+    "a failover": ("w1 w2", lambda w: w.status(targetPrimary="pending"), "w1:pg-1 w2:pg-2", "no Ready primary"),
+    "its Node was deleted": ("w1", lambda w: w.wipe("w1"), "w1:pg-1", "no instance elsewhere"),
+}
+
+
+@pytest.mark.parametrize("case", LAST)
+def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_node(case: str) -> None:
+    nodes, change, expected, text = LAST[case]
+    change(world := World().cluster(*nodes.split()))
+    last = copies(world).last
+    assert [f"{each.node}:{each.name.removeprefix('db/')}" for each in last] == expected.split()
+    assert all(text in each.text and "kubectl -n db" in each.text for each in last)
+
+
+def test_a_single_instance_on_network_storage_is_no_last_copy() -> None:
+    world = World().cluster("w1")
+    for claim in ("pg-1", "pg-1-wal"):
+        world.claim(claim, {"csi": {}}, world.owned("pg-1"))
+    assert copies(world).last == ()
+
+
+def test_only_the_claims_that_an_existing_cluster_controls_are_covered() -> None:
+    world = World().cluster("w1").cluster("w2", name="gone")
+    del world.objects[CLAIMS, "pg-1-wal"]["metadata"]["ownerReferences"], world.objects["clusters", "gone"]
+    assert copies(world).covered == {"db/pg-1"}
+
+
+def test_only_the_budget_of_a_primary_that_can_switch_over_is_lifted() -> None:
+    assert copies(World().cluster("w1", "w2").cluster("w3", name="solo")).lifted == {"db/pg-primary"}
+
+
+def asked_to_hibernate(world: World) -> None:
+    world.objects["clusters", "pg"]["metadata"]["annotations"] = {"cnpg.io/hibernation": "on"}
+    world.status(readyInstances=2, conditions=[{"type": "cnpg.io/hibernation", "status": "False"}])
+
+
+HEALTH = {
+    "healthy": (nothing, True),
+    "hibernated": (World.hibernate, True),
+    "not hibernated yet": (asked_to_hibernate, False),
+    "an instance is missing": (lambda w: w.status(readyInstances=2), False),
+    "another phase": (lambda w: w.status(phase="Upgrading cluster"), False),
+    "a switchover": (lambda w: w.status(targetPrimary="pg-2"), False),
+    "no status": (lambda w: w.objects["clusters", "pg"].pop("status"), False),
+}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("case", HEALTH)
+def test_the_check_passes_only_for_a_healthy_or_hibernated_cluster(case: str) -> None:
+    change, passes = HEALTH[case]
+    change(world := World().cluster("w1", "w2", "w3"))
+    (check,) = profile(WIPED).checks
+    assert isinstance(check.source, ObjectCheck)
+    assert check.source.allow_empty
+    objection = Expression(check.source.expression).objection(world.objects["clusters", "pg"], world.now)
+    assert (objection is None) == passes
+
+
+def test_the_read_only_account_only_reads_and_kept_disks_need_no_other() -> None:
+    reads = profile(WIPED).reads
+    assert {verb for each in reads for verb in each.verbs} == {"list"}
+    assert not any("secrets" in each.resources for each in reads)
+    assert profile(KEPT).changes == ()
+    assert not any(step.changes for step in profile(KEPT).steps.values())
+
+
+def test_deleting_the_claims_of_every_namespace_needs_consent_and_a_namespace_avoids_it() -> None:
+    narrow = profile(replace(WIPED, namespace="db")).changes
+    assert any(each.amounts_to_admin for each in profile(WIPED).changes)
+    assert not any(each.amounts_to_admin for each in narrow)
+    assert [each.resources for each in narrow if not each.namespace] == [("persistentvolumes",)]

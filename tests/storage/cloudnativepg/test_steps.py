@@ -1,0 +1,224 @@
+"""What is recorded before a machine goes, and what is destroyed or awaited afterwards."""
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.storage.cloudnativepg import steps
+from guards.storage.steps import Call, Record, Refused
+from tests.storage.cloudnativepg.world import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
+
+INSTANCE = [f"{CLAIMS}/pg-2", f"{CLAIMS}/pg-2-wal", "pods/pg-2"]
+EVERYTHING = [*INSTANCE, f"{VOLUMES}/pv-pg-2", f"{VOLUMES}/pv-pg-2-wal"]
+
+
+def replaced(world: World | None = None, node: str = "w2") -> tuple[World, Record]:
+    world = world or World().cluster("w1", "w2", "w3")
+    record = json.loads(json.dumps(steps.record(world.call(node))))
+    world.wipe(node)
+    return world, record
+
+
+def discard(call: Call, record: Record) -> None:
+    for _ in range(5):
+        if not (actions := steps.discard(call, record)):
+            return
+        for action in actions:
+            action.apply()
+    pytest.fail("discard keeps returning actions")
+
+
+def starting(world: World, seconds: int) -> None:
+    """Let the Node's name return, so that the instance manager runs on an empty directory."""
+    world.node("w2")
+    since = (world.now - timedelta(seconds=seconds)).isoformat()
+    world.pod("pg-2", "w2", state={"running": {"startedAt": since}}, started=False)
+
+
+@pytest.mark.parametrize("namespace", ["", "db"])
+def test_a_wiped_instance_leaves_nothing_behind_and_a_repeat_does_no_more(namespace: str) -> None:
+    world, record = replaced()
+    world.add("jobs", "pg-2-join", "db", world.owned("pg-2"))
+    world.add("jobs", "pg-3-join", "db", world.owned("pg-3"))
+    for _ in range(2):
+        discard(world.call(entry=replace(WIPED, namespace=namespace)), record)
+    assert world.deleted == ["jobs/pg-2-join", *EVERYTHING]
+
+
+def test_a_node_without_instances_has_an_empty_record() -> None:
+    assert steps.record(World().cluster("w1", "w3").call("w2")) == {}
+
+
+def test_one_volume_pinned_by_a_field_takes_all_claims_but_no_volume_from_elsewhere() -> None:
+    world = World().cluster("w1", "w2", "w3")
+    world.claim("pg-2", {"csi": {}}, world.owned("pg-2"))
+    world.claim("pg-2-wal", {"hostPath": {}} | on("w2", "metadata.name", "matchFields"), world.owned("pg-2"))
+    discard(world.call(), replaced(world)[1])
+    assert world.deleted == [*INSTANCE, f"{VOLUMES}/pv-pg-2-wal"]
+
+
+def test_the_former_primary_is_destroyed_after_the_switchover_of_the_drain() -> None:
+    world, record = replaced(node="w1")
+    world.status(currentPrimary="pg-3", targetPrimary="pg-3")
+    discard(world.call("w1"), record)
+    assert "pods/pg-1" in world.deleted
+
+
+@pytest.mark.parametrize(
+    "returned",
+    [lambda w: w.pod("pg-2", "w2", state={"waiting": {"reason": "CrashLoopBackOff"}}), lambda w: starting(w, 120)],
+)
+def test_an_instance_that_cannot_start_on_a_node_of_the_same_name_is_destroyed(returned: Callable) -> None:
+    world, record = replaced()
+    returned(world)
+    discard(world.call(), record)
+    assert world.deleted == EVERYTHING
+
+
+def answering(world: World) -> None:
+    starting(world, 600)
+    world.status(instancesReportedState={"pg-2": {"timeLineID": 1}})
+
+
+def lose_the_primary_meanwhile(world: World) -> None:
+    world.while_sleeping = lambda: world.pod("pg-1", "w1")
+
+
+DOUBTS: dict[str, tuple[Callable[[World], object], str]] = {
+    "PostgreSQL runs": (lambda w: w.pod("pg-2", "w2", state={"running": {}}, started=True), "is running"),
+    "a container runs": (lambda w: w.pod("pg-2", "w2", state={"running": {}}), "is running"),
+    "it has only just started": (lambda w: starting(w, 119), "is running"),
+    "it answers but lags": (answering, "is running"),
+    "it is Ready on a Node that is not": (lambda w: w.pod("pg-2", "w2", is_ready=True), "is running"),
+    "it is primary": (lambda w: w.status(currentPrimary="pg-2", targetPrimary="pg-2"), "is the primary"),
+    "it is to be primary": (lambda w: w.status(targetPrimary="pg-2"), "is the primary"),
+    "a failover is pending": (lambda w: w.status(targetPrimary="pending"), "changing its primary"),
+    "a switchover is ending": (lambda w: w.status(phase="Switchover in progress"), "changing its primary"),
+    "the primary is not Ready": (lambda w: w.pod("pg-1", "w1"), "no Ready primary"),
+    "the primary's Node is not Ready": (lambda w: w.objects["nodes", "w1"].update(status=ready(False)), "no Ready"),
+    "the primary's claim is going": (lambda w: w.remove(CLAIMS, "pg-1"), "no Ready primary"),
+    "the primary's Node is silent": (lambda w: w.silent.add("w1"), "no heartbeat"),
+    "the primary's Node has no Lease": (lambda w: w.objects.pop(("leases", "w1")), "no heartbeat"),
+    "the primary fails during the wait": (lose_the_primary_meanwhile, "no Ready primary"),
+    "the Cluster is hibernated": (World.hibernate, "no Ready primary"),
+    "the Cluster is gone": (lambda w: w.objects.pop(("clusters", "pg")), "no longer exists"),
+    "it has a new claim": (lambda w: w.claim("pg-2-tbs-a", {}, w.owned("pg-2")), "was not recorded"),
+}
+
+
+@pytest.mark.parametrize("doubt", DOUBTS)
+def test_nothing_is_destroyed_without_evidence(doubt: str) -> None:
+    world, record = replaced()
+    change, message = DOUBTS[doubt]
+    change(world)
+    with pytest.raises(Refused, match=f"{message}.*(kubectl|yourself)") as refusal:
+        discard(world.call(), record)
+    assert (world.deleted, refusal.value.final) == ([], False)
+
+
+def test_an_instance_whose_disk_survived_ends_the_step() -> None:
+    world = World().cluster("w1", "w2", "w3")
+    with pytest.raises(Refused, match="disks: kept") as refusal:
+        steps.discard(world.call(), steps.record(world.call()))
+    assert refusal.value.final
+
+
+def test_a_primary_on_the_same_disks_is_no_evidence() -> None:
+    world = World().cluster("w2", "w2", "w3")
+    record = steps.record(world.call())
+    world.pod("pg-2")
+    with pytest.raises(Refused, match="no Ready primary on another Node"):
+        steps.discard(world.call(), record)
+
+
+def test_a_cluster_in_trouble_does_not_keep_another_from_healing() -> None:
+    world, record = replaced(World().cluster("w1", "w2").cluster("w2", name="solo"))
+    with pytest.raises(Refused, match="db/solo-1 is the primary"):
+        discard(world.call(), record)
+    assert world.deleted == EVERYTHING
+
+
+def test_a_new_instance_that_took_the_name_is_left_alone() -> None:
+    world, record = replaced()
+    discard(world.call(), record)
+    world.instance("pg-2", "w3")
+    world.pod("pg-2")
+    world.add("jobs", "pg-2-join", "db", world.owned("pg-2"))
+    assert steps.discard(world.call(), record) == []
+
+
+@pytest.mark.parametrize("done", range(1, len(EVERYTHING)))
+def test_an_interrupted_step_is_completed_by_the_next(done: int) -> None:
+    world, record = replaced()
+    while len(world.deleted) < done:
+        steps.discard(world.call(), record)[0].apply()
+    discard(world.call(), record)
+    assert world.deleted == EVERYTHING
+
+
+def test_an_object_that_changed_after_the_evidence_is_not_deleted() -> None:
+    world, record = replaced()
+    first, *_ = steps.discard(world.call(), record)
+    world.instance("pg-2", "w3")
+    with pytest.raises(Refused, match="has changed"):
+        first.apply()
+    assert world.deleted == []
+
+
+@pytest.mark.parametrize(("instance", "node", "is_ready"), [("pg-2", "w2", True), ("pg-1", "w1", False)])
+def test_a_working_pod_that_alone_keeps_its_deleted_claims_stays(instance: str, node: str, is_ready: bool) -> None:
+    world = World().cluster("w1", "w2", "w3")
+    record = steps.record(world.call(node))
+    world.pod(instance, node, is_ready=is_ready)
+    for claim in (instance, f"{instance}-wal"):
+        world.remove(CLAIMS, claim)
+    with pytest.raises(Refused, match="Back it up"):
+        steps.discard(world.call(node), record)
+
+
+def test_claims_that_a_person_has_detached_keep_their_volumes() -> None:
+    world, record = replaced()
+    world.remove("pods", "pg-2")
+    for claim in ("pg-2", "pg-2-wal"):
+        del world.objects[CLAIMS, claim]["metadata"]["ownerReferences"]
+    with pytest.raises(Refused, match="kubectl -n db describe pvc pg-2"):
+        steps.discard(world.call(), record)
+
+
+def test_a_volume_that_another_claim_has_taken_stays() -> None:
+    world, record = replaced()
+    for action in steps.discard(world.call(), record):
+        action.apply()
+    world.objects[VOLUMES, "pv-pg-2"]["spec"]["claimRef"]["uid"] = "other"
+    discard(world.call(), record)
+    assert world.deleted == [*INSTANCE, f"{VOLUMES}/pv-pg-2-wal"]
+
+
+@pytest.mark.parametrize("record", [{"claims": ["uid-1"]}, {"instances": [{"instance": "pg-2"}]}])
+def test_an_invalid_record_ends_the_step(record: Record) -> None:
+    with pytest.raises(Refused, match="not valid") as refusal:
+        steps.discard(World().call(), record)
+    assert refusal.value.final
+
+
+def returns(world: World) -> None:
+    world.node("w2")
+    world.pod("pg-2", "w2", is_ready=True)
+
+
+def destroyed_by_hand(world: World) -> None:
+    for each in INSTANCE:
+        world.remove(*each.split("/"))
+
+
+@pytest.mark.parametrize("way_out", [returns, destroyed_by_hand, World.hibernate])
+def test_a_kept_instance_holds_until_it_is_back_and_prints_the_manual_steps(way_out: Callable[[World], None]) -> None:
+    world, record = replaced()
+    with pytest.raises(Refused, match="kubectl cnpg destroy -n db pg pg-2"):
+        steps.await_return(world.call(entry=KEPT), record)
+    way_out(world)
+    steps.await_return(world.call(entry=KEPT), record)
+    assert world.deleted == []

@@ -1,0 +1,70 @@
+"""Which volumes are node-local, and to which Node they belong."""
+
+import pytest
+
+from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.storage.volumes import local_volumes
+from tests.storage.cloudnativepg.world import VOLUMES, World, on
+
+CSI, LOCAL, HOST_PATH = {"csi": {"driver": "any"}}, {"local": {"path": "/a"}}, {"hostPath": {"path": "/a"}}
+
+
+def terms(*each: dict) -> dict:
+    return {"nodeAffinity": {"required": {"nodeSelectorTerms": list(each)}}}
+
+
+def rule(key: str, operator: str, *values: str) -> dict:
+    return {"key": key, "operator": operator, "values": list(values)}
+
+
+CASES = {
+    "local": (LOCAL | on("w1"), "w1"),
+    "by field": (HOST_PATH | on("w2", "metadata.name", "matchFields"), "w2"),
+    "a label whose value is not the name": (CSI | on("c", "disk"), "w3"),
+    "a zone of several Nodes": (CSI | on("a", "zone"), ""),
+    "several values, of which one exists": (CSI | on("w1,w9"), "w1"),
+    "all but one Node are excluded": (CSI | on("w1,w2", operator="NotIn"), "w3"),
+    "a number": (CSI | on("6", "rack", operator="Gt"), "w3"),
+    "rules are combined": (CSI | terms({"matchExpressions": [rule("zone", "In", "a"), rule("disk", "Exists")]}), "w3"),
+    "terms are alternatives": (
+        CSI | terms(*({"matchFields": [rule("metadata.name", "In", name)]} for name in ("w1", "w3"))),
+        "",
+    ),
+    "an empty term selects nothing": (CSI | terms({}, {"matchExpressions": [rule("zone", "DoesNotExist")]}), "w1"),
+    "its Node was deleted": (LOCAL | on("w9"), "w9"),
+    "network storage": (CSI, ""),
+    "hostPath without affinity": (HOST_PATH, "w2"),
+    "local with a wide affinity": (LOCAL | on("a", "zone"), "w2"),
+}
+
+
+def nodes_of(world: World) -> list[str]:
+    return [each.node for each in local_volumes(world.account(LOCAL_VOLUMES))]
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_a_volume_belongs_to_the_only_node_that_has_its_data(case: str) -> None:
+    spec, expected = CASES[case]
+    world = World(["w1"])
+    world.node("w2", zone="a", rack="6")
+    world.node("w3", zone="a", rack="7", disk="c")
+    world.claim("data", spec)
+    for claim, node in (("data", "w2"), ("data", ""), ("other", "w1")):
+        volumes = [{"persistentVolumeClaim": {"claimName": claim}}, {"emptyDir": {}}]
+        world.add("pods", f"{claim}-{node}", "db", spec={"nodeName": node, "volumes": volumes})
+    assert nodes_of(world) == expected.split()
+
+
+@pytest.mark.parametrize("phase", ["Available", "Released", "Failed"])
+def test_a_volume_that_is_not_bound_is_left_out(phase: str) -> None:
+    world = World()
+    world.claim("data", LOCAL | on("w1"))
+    world.objects[VOLUMES, "pv-data"]["status"]["phase"] = phase
+    assert nodes_of(world) == []
+
+
+def test_a_volume_that_ends_with_its_pod_is_left_out() -> None:
+    world = World()
+    world.claim("scratch", LOCAL | on("w1"), {"ownerReferences": [{"kind": "Pod", "controller": True}]})
+    world.claim("data", LOCAL | on("w2"), {"ownerReferences": [{"kind": "StatefulSet", "controller": True}]})
+    assert nodes_of(world) == ["w2"]
