@@ -52,7 +52,7 @@ def pools(
     return made
 
 
-def _tls(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLContext:
+def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLContext:
     """Return a TLS context that validates certificate chains as kubectl does, on every Python version.
 
     From 3.13, Python's default is strict X.509, which rejects a CA without keyUsage (MicroK8s, old EKS). Before 3.13,
@@ -80,9 +80,9 @@ def _pool_classes(endpoint: Endpoint, opened: Callable[[socket.socket], None], d
 
     class Secure(Plain, HTTPSConnection):
         def connect(self) -> None:
-            self.ssl_context = _tls(endpoint, self.cert_reqs)  # for each connection: the CA file may be replaced
+            self.ssl_context = tls_context(endpoint, self.cert_reqs)  # for each connection: the CA file may be replaced
             if self.proxy and self.proxy_config and self.proxy.scheme == "https":
-                self.proxy_config = self.proxy_config._replace(ssl_context=_tls(endpoint, self.cert_reqs))
+                self.proxy_config = self.proxy_config._replace(ssl_context=tls_context(endpoint, self.cert_reqs))
             super().connect()
 
     class PlainPool(HTTPConnectionPool):

@@ -1,0 +1,1 @@
+"""A real Ceph cluster for the tests, without Rook."""

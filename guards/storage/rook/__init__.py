@@ -1,0 +1,1 @@
+"""Ceph under Rook."""

@@ -1,0 +1,83 @@
+"""The claims that Rook looks after, and the Nodes that hold something of which Ceph has no other copy.
+
+Only Rook's objects are read. The step before each machine asks Ceph itself, and so also sees pools made by hand.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+
+from guards.kube.access import Kind
+from guards.kube.api.client import Client
+from guards.kube.ports import Object
+from guards.shared.storage import Disks, Entry
+from guards.storage.copies import Copies, LastCopy
+from guards.storage.rook.objects import DEPLOYMENT, MONITORS, OSDS
+from guards.storage.volumes import POD
+
+POOL_OWNERS = (
+    Kind("CephBlockPool", "ceph.rook.io", "cephblockpools", ("v1",)),
+    Kind("CephFilesystem", "ceph.rook.io", "cephfilesystems", ("v1",)),
+    Kind("CephObjectStore", "ceph.rook.io", "cephobjectstores", ("v1",)),
+)
+
+
+def copies(entry: Entry, reader: Client) -> Copies:
+    """A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
+
+    The claim of an OSD is covered only if it is kept: the step never deletes a claim.
+    """
+    namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
+    apps = (MONITORS,) if wiped else (MONITORS, OSDS)
+    claims = [name for app in apps for each in reader.list(DEPLOYMENT, namespace, app, _claims) for name in each]
+    last = list(lost_quorums(namespace, _nodes(reader, namespace, MONITORS)))
+    if wiped:
+        osds = _nodes(reader, namespace, OSDS)
+        for kind in POOL_OWNERS:
+            for owner in reader.list(kind, namespace, "", dict):
+                last += lost_pools(kind.name, owner, osds)
+    return Copies(frozenset(f"{namespace}/{name}" for name in claims), tuple(last))
+
+
+def lost_quorums(namespace: str, monitors: Mapping[str, int]) -> Iterator[LastCopy]:
+    """Yield the Nodes without whose monitors no majority is left. Rook needs one to replace a monitor."""
+    for node, count in sorted(monitors.items()):
+        if 2 * count >= sum(monitors.values()):
+            text = (
+                f"Ceph in {namespace} loses its quorum with the monitor on Node {node}; "
+                "set the CephCluster's spec.mon.count to 3, on different Nodes"
+            )
+            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text)
+
+
+def lost_pools(kind: str, owner: Object, osds: Mapping[str, int]) -> Iterator[LastCopy]:
+    """Yield the Nodes that may hold more of an object than one of the owner's pools can lose."""
+    name, spec = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}", owner["spec"]
+    pools = (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
+    for node, count in sorted(osds.items()):
+        if cause := next(filter(None, (_weakness(pool, count) for pool in pools)), ""):
+            text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
+            yield LastCopy(node, name, f"{text}; give the pool size 3 and failureDomain host")
+
+
+def _weakness(pool: Object, osds_on_node: int) -> str:
+    coded = pool.get("erasureCoded", {})
+    if size := pool.get("replicated", {}).get("size"):
+        spare = size - 1
+    elif coded.get("dataChunks"):
+        spare = coded.get("codingChunks", 0)
+    else:
+        return ""  # no pool is defined here
+    if not spare:
+        return "has a pool without redundancy"
+    return "has a pool with failureDomain osd" if pool.get("failureDomain") == "osd" and osds_on_node > spare else ""
+
+
+def _claims(deployment: Object) -> list[str]:
+    volumes = deployment["spec"]["template"]["spec"].get("volumes", ())
+    return [each["persistentVolumeClaim"]["claimName"] for each in volumes if "persistentVolumeClaim" in each]
+
+
+def _nodes(reader: Client, namespace: str, app: str) -> Counter[str]:
+    """Count an app's pods on each Node, without the canaries that Rook schedules before it places a monitor."""
+    nodes = reader.list(POD, namespace, f"{app},!mon_canary", lambda pod: pod["spec"].get("nodeName", ""))
+    return Counter(filter(None, nodes))

@@ -1,0 +1,47 @@
+"""Prove, as of now, that Ceph's data does not depend on some OSDs.
+
+Nothing that Ceph stores is fresh enough. Without a manager the monitors repeat the last placement group states, and a
+hung OSD stays up, with clean groups. Epochs do not tell either: a group that is unchanged keeps reporting an old one.
+So every other OSD is asked to send its statistics, and they are read once the manager has exactly those.
+"""
+
+import re
+from collections.abc import Callable, Collection
+
+from guards.storage.rook.maps import OsdMap, groups, named, osd_map, others_down, why_needed
+from guards.storage.rook.toolbox import Toolbox
+from guards.storage.steps import Refused
+
+_POLLS, _POLL_SECONDS = 8, 2
+"""The manager takes in the OSDs' reports every 2 to 5 seconds."""
+
+
+def why_unproven(toolbox: Toolbox, current: OsdMap, leaving: Collection[str], sleep: Callable[[float], None]) -> str:
+    """Return why the OSDs with these UUIDs may still be needed. Empty if they are not."""
+    if not toolbox.read("mgr", "stat")["available"]:
+        return "no manager is active, so the states of the placement groups are unknown"
+    if down := others_down(current, leaving):
+        return f"{named(down)} of another machine is down"
+    staying = [each for each in current.osds if each.up and each.uuid not in leaving]
+    answers = toolbox.run("tell", "osd.*", "flush_pg_stats", partial=True)  # it fails for the OSDs that are down
+    sent = {int(number): int(report) for number, report in re.findall(r"^osd\.(\d+): (\d+)$", answers, re.MULTILINE)}
+    if silent := [each for each in staying if each.number not in sent]:
+        return f"{named(silent)} of another machine does not answer"
+    for _ in range(_POLLS):
+        known = {each["osd"]: each["seq"] for each in toolbox.read("pg", "dump", "osds").get("osd_stats", ())}
+        if all(known.get(each.number, 0) >= sent[each.number] for each in staying):
+            return why_needed(current, groups(toolbox.read("pg", "ls")), {each.number for each in staying})
+        sleep(_POLL_SECONDS)
+    return "the manager has not received the current statistics of every OSD"
+
+
+def map_of(toolbox: Toolbox, fsid: str) -> OsdMap:
+    """Read the OSD map. Raise Refused if it is of another Ceph cluster than the recorded one."""
+    current = osd_map(toolbox.read("osd", "dump"))
+    if current.fsid != fsid:
+        raise Refused(
+            f"the toolbox in {toolbox.namespace} reaches Ceph cluster {current.fsid}, but the OSDs were recorded in "
+            f"{fsid}. Next: compare {toolbox.by_hand('fsid')} with the CephCluster's status",
+            final=True,
+        )
+    return current

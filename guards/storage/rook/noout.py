@@ -1,0 +1,62 @@
+"""Keep Ceph from rebuilding the data of OSDs that will return, and undo only that.
+
+The flag is set on each OSD, because Rook clears it from any CRUSH host that it does not see draining. A key in the
+monitors' store marks it as ours: written before the flag, and removed after it.
+
+The flag's warning is muted. Ceph drops that mute when anybody sets a further flag, and when ours is gone.
+"""
+
+from collections.abc import Collection
+from functools import partial
+
+from guards.kube.ports import Object
+from guards.storage.rook.maps import Osd, OsdMap
+from guards.storage.rook.toolbox import Toolbox
+from guards.storage.steps import Action
+
+MARK = "capi-rollout/noout/"
+"""The prefix of the keys. The OSD's UUID follows."""
+MUTED_FOR = "24h"
+"""After this, the flag of a run that was killed shows in Ceph's health."""
+
+
+def setting(toolbox: Toolbox, current: OsdMap, uuids: Collection[str]) -> list[Action]:
+    free = [each for each in current.having(uuids) if not each.noout]
+    actions = [Action(f"set noout on {each} ({each.uuid})", partial(_set, toolbox, each)) for each in free]
+    ours = _marked(toolbox)
+    kept = {f"{each} has flags noout" for each in current.osds if each.noout and each.uuid in ours}
+    expected = kept | {f"{each} has flags noout" for each in free}
+    if free or (kept and not _warning(toolbox).get("muted")):
+        actions.append(Action("mute the warning about it", partial(_mute, toolbox, expected)))
+    return actions
+
+
+def clearing(toolbox: Toolbox, current: OsdMap, uuids: Collection[str] | None) -> list[Action]:
+    """Return what clears our flag from these OSDs, or from all (None)."""
+    ours = [uuid for uuid in _marked(toolbox) if uuids is None or uuid in uuids]
+    return [Action(f"clear noout of OSD {uuid}", partial(_clear, toolbox, current, uuid)) for uuid in ours]
+
+
+def _marked(toolbox: Toolbox) -> list[str]:
+    return [key.removeprefix(MARK) for key in toolbox.read("config-key", "dump", MARK)]
+
+
+def _warning(toolbox: Toolbox) -> Object:
+    return dict(toolbox.read("health", "detail")["checks"].get("OSD_FLAGS", {}))
+
+
+def _set(toolbox: Toolbox, osd: Osd) -> None:
+    toolbox.run("config-key", "set", MARK + osd.uuid, str(osd))
+    toolbox.run("osd", "set-group", "noout", str(osd))
+
+
+def _mute(toolbox: Toolbox, ours: set[str]) -> None:
+    """Mute the warning, unless it is also about somebody else's flag."""
+    if (raised := {each["message"] for each in _warning(toolbox).get("detail", ())}) and raised <= ours:
+        toolbox.run("health", "mute", "OSD_FLAGS", MUTED_FOR)
+
+
+def _clear(toolbox: Toolbox, current: OsdMap, uuid: str) -> None:
+    for osd in current.having([uuid]):
+        toolbox.run("osd", "unset-group", "noout", str(osd))
+    toolbox.run("config-key", "rm", MARK + uuid)

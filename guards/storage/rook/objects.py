@@ -1,0 +1,56 @@
+"""Rook's objects in the workload cluster."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from guards.kube.access import Kind
+from guards.kube.ports import Object
+
+DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
+CEPH_CLUSTER = Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",))
+OSDS, MONITORS, TOOLBOX = "app=rook-ceph-osd", "app=rook-ceph-mon", "app=rook-ceph-tools"
+"""The labels of Rook's Deployments and of their pods."""
+
+
+@dataclass(frozen=True, slots=True)
+class OsdDeployment:
+    name: str
+    uid: str
+    version: str
+    uuid: str
+    """The OSD's identity. Its number, and with it the Deployment's name, is reused after a purge."""
+    host: str
+    """The CRUSH host."""
+    selector: Mapping[str, str]
+    """The labels of its Node. Empty for a portable OSD, whose volume follows it to any Node."""
+    on_claim: bool
+    running: bool
+
+    def is_on(self, labels: Mapping[str, str]) -> bool:
+        return bool(self.selector) and self.selector.items() <= labels.items()
+
+
+def osd_deployment(item: Object) -> OsdDeployment:
+    head, pod = item["metadata"], item["spec"]["template"]["spec"]
+    variables = {each["name"]: each.get("value", "") for box in pod["containers"] for each in box.get("env", ())}
+    return OsdDeployment(
+        name=head["name"],
+        uid=head["uid"],
+        version=head["resourceVersion"],
+        uuid=variables.get("ROOK_OSD_UUID", ""),
+        host=head["labels"].get("topology-location-host", ""),
+        selector=pod.get("nodeSelector", {}),
+        on_claim="ceph.rook.io/pvc" in head["labels"],
+        running=bool(item.get("status", {}).get("readyReplicas")),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Recorded:
+    """What Ceph had on a machine."""
+
+    fsid: str
+    osds: list[str]
+    """Their UUIDs."""
+    hosts: list[str]
+    """Their CRUSH hosts."""

@@ -1,0 +1,90 @@
+"""Run a command in a pod, through the API server's WebSocket."""
+
+import json
+import ssl
+from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from urllib.parse import quote, urlencode, urlsplit
+
+import websocket
+
+from guards.kube.api.clock import steady
+from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.sockets import tls_context
+from guards.kube.errors import Forbidden, Unreachable
+
+_STDOUT, _STDERR, _STATUS = b"\1", b"\2", b"\3"
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    namespace: str
+    pod: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Finished:
+    code: int
+    output: str
+    errors: str
+
+
+def execute(endpoint: Endpoint, container: Container, command: Sequence[str], seconds: float) -> Finished:
+    """Return how a command ended. Raise KubeError if that is not known after `seconds`: it may then still run."""
+    what = f"exec in pod {container.namespace}/{container.pod}"
+    query = urlencode({"container": container.name, "stdout": "true", "stderr": "true", "command": command}, doseq=True)
+    path = f"/api/v1/namespaces/{quote(container.namespace)}/pods/{quote(container.pod)}/exec?{query}"
+    channels = {each: bytearray() for each in (_STDOUT, _STDERR, _STATUS)}
+    deadline = steady() + seconds
+    try:
+        with closing(_open(endpoint, path, seconds)) as stream:
+            while not channels[_STATUS]:
+                if (left := deadline - steady()) <= 0:
+                    raise TimeoutError
+                stream.settimeout(left)
+                opcode, frame = stream.recv_data(control_frame=True)  # pings must not extend the deadline
+                if opcode == websocket.ABNF.OPCODE_CLOSE:
+                    raise Unreachable(f"{what}: the connection ended before the command did")
+                if opcode == websocket.ABNF.OPCODE_BINARY and frame[:1] in channels:
+                    channels[frame[:1]] += frame[1:]
+    except websocket.WebSocketBadStatusException as error:
+        if error.status_code in (401, 403):
+            raise Forbidden(f"{what}: HTTP {error.status_code}. Next: run capi-rollout connect") from error
+        raise Unreachable(f"{what}: HTTP {error.status_code}") from error
+    except (TimeoutError, websocket.WebSocketTimeoutException) as error:
+        raise Unreachable(f"{what}: no result within {seconds:.0f}s") from error
+    except (OSError, websocket.WebSocketException) as error:
+        raise Unreachable(f"{what}: {error}") from error
+    output, errors, status = (each.decode(errors="replace") for each in channels.values())
+    return Finished(_exit_code(status, what), output, errors)
+
+
+def _open(endpoint: Endpoint, path: str, seconds: float) -> websocket.WebSocket:
+    """Connect directly: the steps' kubeconfigs have no proxy, and the environment's is ignored as by the client."""
+    server = urlsplit(endpoint.url)
+    context = tls_context(endpoint, ssl.CERT_REQUIRED)
+    if endpoint.certificate:
+        context.load_cert_chain(endpoint.certificate, endpoint.key)
+    login = endpoint.authorization()
+    return websocket.create_connection(
+        f"wss://{server.netloc}{server.path.rstrip('/')}{path}",
+        seconds,
+        sslopt={"context": context, "server_hostname": endpoint.server_name},
+        header={"Authorization": login} if login else {},
+        subprotocols=["v4.channel.k8s.io"],
+        suppress_origin=True,
+        redirect_limit=0,
+        http_no_proxy=["*"],
+    )
+
+
+def _exit_code(text: str, what: str) -> int:
+    try:
+        status = json.loads(text)
+        if status["status"] == "Success":
+            return 0
+        return next(int(each["message"]) for each in status["details"]["causes"] if each["reason"] == "ExitCode")
+    except (ValueError, LookupError, TypeError, StopIteration) as error:
+        raise Unreachable(f"{what}: the command did not run: {text:.300}") from error

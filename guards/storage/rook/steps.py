@@ -1,0 +1,91 @@
+"""What runs around each machine that has OSDs."""
+
+from dataclasses import asdict
+
+from pydantic import TypeAdapter, ValidationError
+
+from guards.kube.errors import NotFound
+from guards.kube.fields import text
+from guards.shared.storage import Disks
+from guards.storage.rook import noout, purge
+from guards.storage.rook.evidence import map_of, why_unproven
+from guards.storage.rook.maps import named, osd_map
+from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSDS, OsdDeployment, Recorded, osd_deployment
+from guards.storage.rook.toolbox import toolbox_of
+from guards.storage.steps import Action, Call, Record, Refused
+from guards.storage.volumes import NODE
+
+
+def record(call: Call) -> Record:
+    namespace, node = call.entry.namespace, call.values["node"]
+    if not node:
+        return {}
+    try:
+        labels = call.reader.get(NODE, "", node)["metadata"].get("labels", {})
+    except NotFound:
+        call.say(f"Node {node} is gone; assuming that its hostname label was its name")
+        labels = {"kubernetes.io/hostname": node}
+    local = [each for each in _deployments(call) if each.is_on(labels)]
+    if not local:
+        return {}
+    fsids = call.reader.list(CEPH_CLUSTER, namespace, "", lambda item: text(item, "status", "ceph", "fsid"))
+    if len(fsids) != 1 or not fsids[0] or not all(each.uuid for each in local):
+        raise Refused(
+            f"the OSDs of Node {node} cannot be identified: {namespace} needs one CephCluster with status.ceph.fsid, "
+            f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe cephcluster`"
+        )
+    return asdict(Recorded(fsids[0], sorted(each.uuid for each in local), sorted({each.host for each in local})))
+
+
+def prepare(call: Call, record: Record) -> list[Action]:
+    recorded, toolbox = _parsed(record), toolbox_of(call)
+    current = map_of(toolbox, recorded.fsid)
+    if call.entry.disks is Disks.KEPT:
+        return noout.setting(toolbox, current, recorded.osds)
+    if cause := why_unproven(toolbox, current, recorded.osds, call.sleep):
+        raise Refused(
+            f"Node {call.values['node']} must not be wiped: {cause}. Next: run {toolbox.by_hand('health detail')}; "
+            "every pool needs min_size copies on other hosts"
+        )
+    return []
+
+
+def discard(call: Call, record: Record) -> list[Action]:
+    recorded, toolbox = _parsed(record), toolbox_of(call)
+    current, deployments = map_of(toolbox, recorded.fsid), _deployments(call)
+    remove = purge.purges if current.having(recorded.osds) else purge.leftovers
+    return list(remove(call, toolbox, current, recorded, deployments))
+
+
+def await_return(call: Call, record: Record) -> None:
+    """An OSD that somebody has purged is no longer waited for."""
+    recorded, toolbox = _parsed(record), toolbox_of(call)
+    osds = map_of(toolbox, recorded.fsid).having(recorded.osds)
+    if missing := [
+        each for each in osds if not (each.up and toolbox.run("tell", str(each), "version", partial=True).strip())
+    ]:
+        namespace, numbers = call.entry.namespace, ",".join(str(each.number) for each in missing)
+        raise Refused(
+            f"{named(missing)} of Node {call.values['node']} has not returned. Next: run `kubectl -n {namespace} "
+            f"describe pods -l '{OSDS},osd in ({numbers})'`. If the disk is lost and `ceph status` shows every "
+            f"placement group active, run `kubectl rook-ceph -n {namespace} rook purge-osd {numbers} --force`"
+        )
+
+
+def release(call: Call, record: Record | None) -> list[Action]:
+    if call.entry.disks is Disks.WIPED or record == {}:
+        return []
+    toolbox = toolbox_of(call)
+    uuids = None if record is None else _parsed(record).osds
+    return noout.clearing(toolbox, osd_map(toolbox.read("osd", "dump")), uuids)
+
+
+def _deployments(call: Call) -> list[OsdDeployment]:
+    return call.reader.list(DEPLOYMENT, call.entry.namespace, OSDS, osd_deployment)
+
+
+def _parsed(record: Record) -> Recorded:
+    try:
+        return TypeAdapter(Recorded).validate_python(record)
+    except ValidationError as error:
+        raise Refused("the record names no OSDs. Next: handle this machine's OSDs by hand", final=True) from error
