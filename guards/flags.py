@@ -168,7 +168,7 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
 
 
 def _as_text(name: str, value: Any) -> Any:
-    """Convert a list or mapping from `siteValues` (windows, canary, hooks or checks) to the string form of that run
+    """Convert a list or mapping from `siteValues` (such as `windows` or `checks`) to the string form of that run
     parameter.
 
     Return any other value unchanged.
@@ -183,6 +183,8 @@ def _as_text(name: str, value: Any) -> Any:
         case "hooks", dict():
             pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
             return json.dumps(pools, separators=(",", ":"))
+        case "storage", list():
+            return json.dumps([_in_snake_case(entry) for entry in value], separators=(",", ":"))
         case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
             text = json.dumps([_in_snake_case(check) for check in value])
             return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", text)

@@ -47,6 +47,8 @@ VALUES = {
     "outcome": "`afterRollout`: `succeeded`, `failed`, `stopped` or `superseded`.",
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
+ENTRY, GONE_AT, SKIP = "storage_entry", "gone_at", "skip_command"
+"""The further values of a storage step: its entry, when the Machine was seen gone, and the command that skips it."""
 
 CALL = "call"
 """The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.
@@ -77,9 +79,15 @@ def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(name for key in ("", *pools) for name in known.get(key, {}).get(phase, ())))
 
 
-def encode_call(calls: Mapping[str, Mapping[str, str]]) -> str:
-    """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag."""
-    complete = {name: {key: values.get(key, "") for key in VALUES} for name, values in calls.items()}
+def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mapping[str, str]] | None = None) -> str:
+    """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag.
+
+    `more` has further values for some hooks, by name.
+    """
+    complete = {
+        name: {key: values.get(key, "") for key in VALUES} | dict((more or {}).get(name, {}))
+        for name, values in calls.items()
+    }
     return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
 
 

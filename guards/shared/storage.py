@@ -1,12 +1,14 @@
 """The entries of `storage` in `rollout.yaml`, as the steps receive them."""
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cache
 
 from pydantic import TypeAdapter
+
+from guards.shared.hooks import ENTRY
 
 
 class StorageKind(StrEnum):
@@ -26,6 +28,8 @@ class Disks(StrEnum):
 
 NAMESPACES = {StorageKind.ROOK: "rook-ceph", StorageKind.LONGHORN: "longhorn-system", StorageKind.CLOUDNATIVEPG: ""}
 """The default namespace of each system."""
+ACCESS = "access"
+"""The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,12 +55,20 @@ class Entry:
         return f"{whole[:31]}-{hashlib.sha256(whole.encode()).hexdigest()[:8]}"
 
 
+_ENTRIES = TypeAdapter(tuple[Entry, ...], config={"defer_build": True})
+
+
 def encode_storage(entries: Iterable[Entry]) -> str:
     """Return the run parameter `storage`."""
-    return TypeAdapter(tuple[Entry, ...]).dump_json(listed).decode() if (listed := tuple(entries)) else ""
+    return _ENTRIES.dump_json(listed).decode() if (listed := tuple(entries)) else ""
 
 
 @cache
 def parse_storage(text: str) -> tuple[Entry, ...]:
     """Parse the run parameter `storage`. Raises ValueError."""
-    return TypeAdapter(tuple[Entry, ...]).validate_json(text) if text else ()
+    return _ENTRIES.validate_json(text) if text else ()
+
+
+def step_values(text: str, values: Mapping[str, str]) -> dict[str, dict[str, str]]:
+    """Return the values that only the storage steps get, by hook name. `text` is the run parameter `storage`."""
+    return {entry.name: {ENTRY: encode_storage([entry]), **values} for entry in parse_storage(text)}

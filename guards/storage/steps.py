@@ -31,6 +31,7 @@ class Call:
     changer: Callable[[], Client]
     """Returns the client that may change the system. Only steps with `Step.changes` have it."""
     sleep: Callable[[float], None]
+    """Waits. The age of evidence counts from its end, so whatever an action rests on is read afterwards."""
     say: Callable[[str], None]
     """Writes a line to the step's log."""
 

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from guards.shared.durations import format_duration
 from guards.shared.hooks import CALL, VALUES, Phase
 from guards.shared.stages import REFERENCED
+from workflows.manifests import storage
 from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
 from workflows.manifests.key_order import names_first
@@ -14,6 +15,7 @@ from workflows.manifests.pinning import UNLIMITED
 from workflows.site import Site, SiteError
 from workflows.site.hook_levels import unprepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
+from workflows.site.storage_expansion import StorageHook
 
 ENCODED = "rollout-values"
 """The name of the Argo input parameter that carries all of a hook's input values.
@@ -136,6 +138,9 @@ def _result(name: str, step: str) -> Manifest:
 
 def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
     name = {"name": _name(phase, hook)}
+    if isinstance(hook, StorageHook):
+        retry = _retry(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
+        return name | _with_policy(hook, storage.template(site, phase, hook, ENCODED) | {"retryStrategy": retry})
     if hook.container:
         return name | _with_policy(hook, _container(hook))
     if loader is None:

@@ -68,7 +68,7 @@ def run_parameters(given: Mapping[str, str]) -> Parameters:
     If the run remediates or grants permits, a made-up Workflow name and UID are added, which it needs to hold the
     Lease. Hooks are dropped, because they are not simulated.
     """
-    given = {name: value for name, value in given.items() if name != "hooks"}
+    given = {name: value for name, value in given.items() if name not in ("hooks", "storage")}
     parameters = Parameters.model_validate(given)
     if acts(parameters) or parameters.enforce:
         return Parameters.model_validate({"nodeName": NODE, **RUN, **given})

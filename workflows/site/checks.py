@@ -18,6 +18,7 @@ from guards.shared.durations import parse_duration
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
 from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, Duration, KindName, Name, Part
+from workflows.site.storage_expansion import storage_checks
 
 FOR_EXPORT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
@@ -223,12 +224,13 @@ def uncompiled_warning(site: Any) -> str:
 
 
 def checks_of(site: Any, cluster: Any) -> tuple[Check, ...]:
-    """Return all health checks that apply to a cluster: the global ones, its own and those of its pools.
+    """Return all health checks that apply to a cluster: the global ones, its own, its pools' and its storage's.
 
     Empty in watch mode.
     """
     own = (check.spec(pool) for _, pool, checks in _levels(cluster) for check in checks)
-    return (*(check.spec() for check in site.checks), *own) if site.enforces(cluster) else ()
+    found = (*(check.spec() for check in site.checks), *own, *storage_checks(site, cluster))
+    return found if site.enforces(cluster) else ()
 
 
 def require_valid_checks(site: Any) -> None:

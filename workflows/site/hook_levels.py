@@ -15,6 +15,8 @@ from guards.shared.canary import pool_key
 from guards.shared.hooks import Phase
 from workflows.site.clusters import Cluster, Pool
 from workflows.site.hooks import Hook, Hooks
+from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import storage_steps
 
 _Location = tuple[str | int, ...]
 
@@ -51,11 +53,10 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
     Empty if it has no hooks.
     """
     levels = {"": (site.hooks, cluster.hooks)} | {key: (pool.hooks,) for _, key, pool in _pools(cluster)}
-    known = {
-        key: {phase: names for phase in Phase if (names := _names(phase, *hooks))}
-        for key, hooks in levels.items()
-        if any(hooks)
-    }
+    listed = {key: {phase: _names(phase, *hooks) for phase in Phase} for key, hooks in levels.items()}
+    for phase in Phase:
+        listed[""][phase] += storage_steps(site, cluster, phase)
+    known = {key: own for key, phases in listed.items() if (own := {p: names for p, names in phases.items() if names})}
     return json.dumps(known, separators=(",", ":")) if known else ""
 
 
@@ -123,11 +124,14 @@ def require_valid_hooks(site: Any) -> None:
 
 def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
     first: dict[tuple[Phase, str], tuple[_Location, Hook]] = {}
+    taken = {entry.name for cluster in site.clusters for entry in entries_of(site, cluster)}
     for path, level in _levels(site):
         for phase, number, hook in level.each():
             here = (*path, phase.value, number)
             there, other = first.setdefault((phase, hook.name), (here, hook))
-            if any(hook.name == each.name for each in level.of(phase)[:number]):
+            if hook.name in taken:
+                yield here, f"{hook.name} is the name of a step that `storage` adds; rename the hook"
+            elif any(hook.name == each.name for each in level.of(phase)[:number]):
                 yield here, f"{hook.name} is listed more than once; give each {phase} hook its own name"
             elif dict(hook) != dict(other):
                 where = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in there)[1:]

@@ -54,7 +54,8 @@ from workflows.site.pods import PodTemplate
 from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
 from workflows.site.shorthand import written_out
-from workflows.site.storage import StorageList, entries_of
+from workflows.site.storage import StorageList, entries_of, require_no_overlap
+from workflows.site.storage_expansion import storage_hooks, storage_waivers
 from workflows.yamls.input_files import OverLimit, parse, read_text
 from workflows.yamls.located import Node
 from workflows.yamls.mistakes import mistakes
@@ -156,6 +157,7 @@ class Site(Part):
         require_unique("overlays", [cluster.overlay for cluster in self.clusters if cluster.overlay])
         require_unique("secrets", self.secrets)
         require_enforce(self)
+        require_no_overlap(self)
         require_valid_checks(self)
         require_valid_hooks(self)
         return self
@@ -257,8 +259,11 @@ class Site(Part):
         return site
 
     def hooks_in(self, phase: Phase) -> tuple[Hook, ...]:
-        """Return the hooks of all levels for one phase, each once, in the order in which they run."""
-        return in_order(self, phase)
+        """Return the hooks of all levels for one phase, each once, in the order in which they run.
+
+        The storage steps come last: they record the latest state, and discard nothing that a hook may bring back.
+        """
+        return (*in_order(self, phase), *storage_hooks(self, phase))
 
     @property
     def hook_accounts(self) -> tuple[str, ...]:
@@ -379,7 +384,7 @@ class Site(Part):
             own["windows"] = "; ".join(cluster.windows)
         if cluster.exempt.keys:
             own["exempt"] = ",".join(cluster.exempt.keys)
-        if waived := (*self.preconditions.waive, *cluster.preconditions.waive):
+        if waived := (*self.preconditions.waive, *cluster.preconditions.waive, *storage_waivers(self, cluster)):
             own["waive"] = ",".join(waived)
         if not self.enforces(cluster):
             return own

@@ -28,7 +28,7 @@ class Storage(Part):
     namespace: Name | None = None
     """Namespace of the Ceph cluster or of Longhorn. Defaults to `rook-ceph` or `longhorn-system`.
 
-    `cloudnativepg` covers all namespaces.
+    For `cloudnativepg`, the namespace of the databases. The default is all namespaces.
     """
     grace: Annotated[Duration, AfterValidator(_usable_grace)] = "5m"
     """How long a disk that survived may take to return once the new Node is Ready. Nothing is discarded earlier."""
@@ -39,12 +39,6 @@ class Storage(Part):
         if isinstance(given, dict) and "disks" not in given:
             raise ValueError(f"disks is missing and has no default; expected {FORMS[DISKS]} (docs/storage.md)")
         return given
-
-    @model_validator(mode="after")
-    def _namespace_applies(self) -> "Storage":
-        if self.namespace and not NAMESPACES[StorageKind(self.kind)]:
-            raise ValueError(f"{self.kind} covers all namespaces; remove namespace")
-        return self
 
     def spec(self) -> Entry:
         kind, seconds = StorageKind(self.kind), int(parse_duration(self.grace).total_seconds())
@@ -65,3 +59,15 @@ def entries_of(site: Any, cluster: Any) -> tuple[Entry, ...]:
     """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
     entries = (each.spec() for each in (*site.storage, *cluster.storage))
     return tuple({entry.name: entry for entry in entries}.values()) if site.enforces(cluster) else ()
+
+
+def require_no_overlap(site: Any) -> None:
+    """Raise ValueError if two entries of a cluster cover the same data: they could disagree about its disks."""
+    for cluster in site.clusters:
+        entries = entries_of(site, cluster)
+        everywhere = {entry.kind for entry in entries if not entry.namespace}
+        if twin := next((entry for entry in entries if entry.namespace and entry.kind in everywhere), None):
+            raise ValueError(
+                f"cluster {cluster.name}: storage lists {twin.kind} for all namespaces and for {twin.namespace}; "
+                "give each entry a namespace, or keep one"
+            )

@@ -1,0 +1,59 @@
+"""The storage step's clients for the workload cluster, from the kubeconfigs that `connect` stores."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from guards.checks.credentials import Secrets, from_kubeconfig
+from guards.checks.outcome import Unusable
+from guards.kube.api.client import Client
+from guards.kube.api.endpoint import Connection
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import talosconfig_key
+from guards.shared.workload_access import Grant
+from guards.storage.steps import Refused
+
+
+@dataclass(frozen=True, slots=True)
+class Accounts:
+    values: Mapping[str, str]
+    secrets: Secrets
+    folder: Path
+    """Where the certificates are written."""
+    sleep: Callable[[float], None]
+
+    def client(self, secret: str) -> Client:
+        """Return a client for this cluster's kubeconfig in a Secret. Raises Refused if it is missing or invalid."""
+        where, folder = self._where(secret), self.folder / secret
+        folder.mkdir(exist_ok=True)
+        try:
+            if not (kubeconfig := self.secrets(secret, self._key)):
+                raise Unusable(f"{where} is missing")
+            endpoint = from_kubeconfig(kubeconfig, where, folder)
+        except Unusable as error:
+            raise self.refusal(str(error)) from error
+        return Client(Connection(self._key, "", lambda: endpoint), sleep=self.sleep)
+
+    def require(self, client: Client, secret: str, grants: Iterable[Grant]) -> None:
+        """Raise Refused unless the client's account has all of these permissions."""
+        asked = (
+            (verb, grant.group, resource, grant.namespace, name)
+            for grant in grants
+            for resource in grant.resources
+            for verb in grant.verbs
+            for name in grant.names or ("",)
+        )
+        for verb, group, resource, namespace, name in asked:
+            if not client.allowed(verb, group, resource, namespace, name):
+                raise self.refusal(f"{self._where(secret)} may not {verb} {resource} in {namespace or 'the cluster'}")
+
+    def refusal(self, cause: str) -> Refused:
+        connect = cli_hint("connect", self.values["cluster"], self.values["namespace"])
+        return Refused(f"{cause}; next: {connect}", final=True)
+
+    @property
+    def _key(self) -> str:
+        return talosconfig_key(self.values["namespace"], self.values["cluster"])
+
+    def _where(self, secret: str) -> str:
+        return f"key {self._key} of Secret {secret}"

@@ -1,0 +1,114 @@
+"""What a storage step's pod does: read its values, open its clients, run, and report to Argo."""
+
+import base64
+import threading
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from pydantic import TypeAdapter
+
+from guards.checks.credentials import mounted
+from guards.checks.outcome import Unusable
+from guards.checks.session import require_read_only
+from guards.exits import Exit
+from guards.kube.api.client import Client
+from guards.kube.api.clock import ServerClock, steady
+from guards.output.journal import OUTPUTS, TERMINATION_LOG
+from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.hooks import ENTRY, SKIP, VALUES, Phase
+from guards.shared.storage import ACCESS, Entry, parse_storage
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS, storage_secret
+from guards.storage.accounts import Accounts
+from guards.storage.profile import patience, profile_of
+from guards.storage.sequence import Sequence, persist
+from guards.storage.steps import Call, Refused, system_of
+
+LONGEST_MESSAGE = 1_200
+"""The length at which a refusal is cut for the run's message, which also needs room for its commands."""
+
+
+def _sleep(seconds: float) -> None:
+    threading.Event().wait(seconds)
+
+
+@dataclass(frozen=True, slots=True)
+class Pod:
+    """The files and the clock of a step's pod."""
+
+    secrets: Path = Path(SECRETS_FOLDER)
+    outputs: Path = OUTPUTS
+    termination_log: Path = TERMINATION_LOG
+    sleep: Callable[[float], None] = _sleep
+    monotonic: Callable[[], float] = steady
+
+    def main(self, verb: str, encoded: str) -> Exit:
+        """Run a phase, or `ACCESS`, with a hook's encoded values, and return the exit code."""
+        try:
+            values = dict.fromkeys(VALUES, "") | TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
+            (entry,) = parse_storage(values.get(ENTRY, ""))
+            phase = Phase.BEFORE_MACHINE if verb == ACCESS else Phase(verb)
+        except ValueError:
+            self._fail(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
+            return Exit.CONTRACT
+        try:
+            result = self._run(entry, phase, values, only_access=verb == ACCESS)
+        except Refused as refusal:
+            self._fail(str(refusal))
+            if values.get(SKIP):
+                _say(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
+            return Exit.REFUSED
+        except Exception as error:
+            self._fail(f"internal error: {error!r}")
+            raise
+        if result:
+            self.outputs.mkdir(parents=True, exist_ok=True)
+            (self.outputs / "result").write_text(result)
+        _say(f"{entry.name} {verb}: done")
+        return Exit.DONE
+
+    def _run(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
+        profile, secret = profile_of(entry), storage_secret(entry.kind)
+        if phase not in profile.steps:
+            raise Refused(f"{entry.name} has no {phase} step in this image; next: capi-rollout export, then sync")
+        end, changes = self.monotonic() + patience(entry, phase), profile.steps[phase].changes
+        with ExitStack() as stack:
+            folder = Path(stack.enter_context(TemporaryDirectory()))
+            accounts = Accounts(values, mounted(self.secrets), folder, self.sleep)
+
+            @cache
+            def client(name: str) -> Client:
+                return stack.enter_context(closing(accounts.client(name)))
+
+            def changer() -> Client:
+                if not changes:
+                    raise Refused(f"the {phase} step of {entry.name} may not change anything", final=True)
+                return client(secret)
+
+            def verify() -> None:
+                """Find a missing permission while the machine is still there."""
+                if (only_access or changes) and phase is Phase.BEFORE_MACHINE and profile.changes_anything:
+                    accounts.require(client(secret), secret, profile.changes)
+                try:
+                    require_read_only(call.reader, f"the kubeconfig in Secret {KUBECONFIGS}")
+                except Unusable as error:
+                    raise accounts.refusal(str(error)) from error
+                if phase is Phase.BEFORE_MACHINE and not only_access:
+                    accounts.require(call.reader, KUBECONFIGS, profile.reads)
+
+            call = Call(entry, values, client(KUBECONFIGS), changer, self.sleep, _say)
+            persist(call, self.monotonic, verify, end)
+            return "" if only_access else Sequence(phase, call, system_of(entry), profile, self.monotonic).run(end)
+
+    def _fail(self, text: str) -> None:
+        _say(text)
+        with suppress(OSError):  # the exit code still reports the failure
+            self.termination_log.write_text(printable(text, LONGEST_MESSAGE))
+
+
+def _say(text: str) -> None:
+    print(f"{ServerClock().now():%m-%d %H:%M:%S} {printable(text, 8_000)}", flush=True)

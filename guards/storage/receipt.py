@@ -1,0 +1,59 @@
+"""The result of the step before a machine: a system's record, bound to the entry, the Machine and its Node."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass
+
+from pydantic import TypeAdapter
+
+from guards.shared.hooks import LONGEST_RESULT
+from guards.shared.storage import Entry
+from guards.storage.steps import Record, Refused
+
+VERSION = 1
+
+
+@dataclass(frozen=True, slots=True)
+class Receipt:
+    version: int
+    entry: str
+    cluster: str
+    machine: str
+    node: str
+    node_uid: str
+    """Empty if the Node object did not exist."""
+    boot_id: str
+    record: Record
+
+    def text(self) -> str:
+        """Return the receipt as JSON. Raises Refused if the run would not store it."""
+        text = json.dumps(asdict(self), separators=(",", ":"))
+        if len(text) > LONGEST_RESULT:
+            raise Refused(
+                f"the record of Node {self.node} has {len(text)} bytes, but a run stores only {LONGEST_RESULT}; "
+                "move some volumes to other Nodes",
+                final=True,
+            )
+        return text
+
+
+def owner(entry: Entry, values: Mapping[str, str]) -> tuple[str, str, str, str]:
+    """Return the entry, cluster, Machine and Node that a step runs for."""
+    return entry.name, f"{values['namespace']}/{values['cluster']}", values["machine"], values["node"]
+
+
+def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
+    """Return the receipt in the value `prepared`. Raises Refused unless it is of this entry and this machine."""
+    subject = f"the record of what {entry.kind} kept on {values['machine']}"
+    if not values["prepared"]:
+        raise Refused(f"{subject} is missing, as after a removal without a permit", final=True)
+    try:
+        receipt = TypeAdapter(Receipt).validate_json(values["prepared"], strict=True)
+    except ValueError:
+        raise Refused(f"{subject} is unreadable", final=True) from None
+    if receipt.version != VERSION:
+        raise Refused(f"{subject} has version {receipt.version}, but this release reads {VERSION}", final=True)
+    if (receipt.entry, receipt.cluster, receipt.machine, receipt.node) != owner(entry, values):
+        seen = f"{receipt.entry} on {receipt.machine} (Node {receipt.node}) of {receipt.cluster}"
+        raise Refused(f"{subject} is another one, of {seen}", final=True)
+    return receipt

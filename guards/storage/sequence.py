@@ -1,0 +1,160 @@
+"""The storage step: it calls a system's functions in the order, and under the rules, that all systems share."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TypeVar
+
+from guards.kube.errors import Forbidden, KubeError, NotFound
+from guards.kube.fields import created, instant, items, required, text
+from guards.shared.cli_hints import cli_hint
+from guards.shared.hooks import Phase
+from guards.storage.profile import Profile
+from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
+from guards.storage.rules import NodeState, may_return, objection
+from guards.storage.steps import Action, Call, Record, Refused, System
+from guards.storage.volumes import NODE
+
+T = TypeVar("T")
+
+_READY = ("Ready", "True")
+FRESH = 30.0
+"""For how many seconds evidence may be acted on, counted from when reading it began."""
+PAUSE = 5.0
+LAST_RELEASE = 30.0
+"""For how many seconds a step that has failed tries to undo what was prepared."""
+DENIALS = 3
+"""The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
+
+
+@dataclass(frozen=True, slots=True)
+class Sequence:
+    """One run of the step, for one phase and one machine."""
+
+    phase: Phase
+    call: Call
+    system: System
+    profile: Profile
+    monotonic: Callable[[], float]
+
+    def run(self, end: float) -> str:
+        """Do the phase's work and return the hook's result. Raises Refused, at the latest soon after `end`."""
+        if self.phase is Phase.BEFORE_MACHINE:
+            return self._before(end)
+        if self.phase is Phase.AFTER_MACHINE:
+            self._after(end)
+        else:
+            self._release(None, end)
+        return ""
+
+    def _before(self, end: float) -> str:
+        receipt = self._persist(self._record, end)
+        result = receipt.text()
+        if receipt.record:
+            try:
+                self._persist(lambda: self._apply(self.system.prepare, receipt.record), end)
+            except Refused as refusal:
+                raise self._released(refusal, receipt.record) from refusal
+        return result
+
+    def _record(self) -> Receipt:
+        name = self.call.values["node"]
+        node = self._node(name) or NodeState("", "", None)
+        record = self.system.record(self.call) if name else {}
+        self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
+        return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record)
+
+    def _after(self, end: float) -> None:
+        entry, values = self.call.entry, self.call.values
+        try:
+            receipt = read_receipt(entry, values)
+        except Refused as refusal:
+            manual = f"; nothing was discarded. By hand: {self.profile.manual or 'see docs/storage.md'}"
+            raise self._released(Refused(f"{refusal}{manual}"), None) from refusal
+        if not receipt.record:
+            self.call.say(f"{entry.kind} kept nothing on {receipt.machine}")
+            return
+        try:
+            if may_return(entry, values):
+                self._persist(partial(self.system.await_return, self.call, receipt.record), end)
+            else:
+                self._persist(partial(self._discard, receipt), end)
+        except Refused as refusal:
+            raise self._released(refusal, receipt.record) from refusal
+        self._release(receipt.record, max(end, self.monotonic() + LAST_RELEASE))
+
+    def _discard(self, receipt: Receipt) -> None:
+        """Discard what is left. Raises Refused unless nothing was, so that new evidence confirms the actions."""
+
+        def remaining(call: Call, record: Record) -> list[Action]:
+            nodes = {name: self._node(name) for name in {receipt.node, self.call.values["successor_node"]}}
+            if why := objection(self.call.entry, self.call.values, receipt, nodes, self.call.reader.now()):
+                raise Refused(why)
+            return self.system.discard(call, record)
+
+        if done := self._apply(remaining, receipt.record):
+            raise Refused(f"not yet confirmed: {done[-1].text}")
+
+    def _release(self, record: Record | None, end: float) -> None:
+        if self.profile.steps[self.phase].changes:
+            self._persist(lambda: self._apply(self.system.release, record), end)
+
+    def _released(self, refusal: Refused, record: Record | None) -> Refused:
+        """Undo what was prepared, and return the refusal with any failure to do so."""
+        try:
+            self._release(record, self.monotonic() + LAST_RELEASE)
+        except Refused as failure:
+            return Refused(f"{refusal}; undoing the preparation failed too: {failure}")
+        return Refused(str(refusal))
+
+    def _apply(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:
+        """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
+        began = self.monotonic()
+
+        def sleep(seconds: float) -> None:
+            nonlocal began
+            self.call.sleep(seconds)
+            began = self.monotonic()
+
+        actions = decide(replace(self.call, sleep=sleep), record)
+        for action in actions:
+            if self.monotonic() - began > FRESH:
+                raise Refused(f"the evidence is older than {FRESH:.0f}s, so this was not done: {action.text}")
+            self.call.say(action.text)
+            action.apply()
+        return actions
+
+    def _persist(self, attempt: Callable[[], T], end: float) -> T:
+        return persist(self.call, self.monotonic, attempt, end)
+
+    def _node(self, name: str) -> NodeState | None:
+        if not name:
+            return None
+        try:
+            node = self.call.reader.get(NODE, "", name)
+        except NotFound:
+            return None
+        ready = [c for c in items(node, "status", "conditions") if (text(c, "type"), text(c, "status")) == _READY]
+        # The kubelet's clock sets the transition, and may be behind.
+        since = max(created(node), instant(ready[0], "lastTransitionTime") or created(node)) if ready else None
+        return NodeState(required(node, "metadata", "uid"), text(node, "status", "nodeInfo", "bootID"), since)
+
+
+def persist(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T], end: float) -> T:
+    """Repeat `attempt` until it succeeds. Raises Refused if a refusal is final, or lasts until `end`."""
+    said, denials = "", 0
+    while True:
+        try:
+            return attempt()
+        except Refused as refusal:
+            why, final, denials = str(refusal), refusal.final, 0
+        except Forbidden as error:
+            connect = cli_hint("connect", call.values["cluster"], call.values["namespace"])
+            why, final, denials = f"{error}; next: {connect}", denials + 1 >= DENIALS, denials + 1
+        except KubeError as error:
+            why, final, denials = str(error), False, 0
+        if final or monotonic() + PAUSE > end:
+            raise Refused(why, final=True)
+        if why != said:
+            call.say(f"waiting: {(said := why)}")
+        call.sleep(PAUSE)

@@ -1,0 +1,269 @@
+"""The rules that the storage step applies to every system, tested with a system that would discard at once."""
+
+import json
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from guards.kube.errors import Forbidden, NotFound, Unreachable
+from guards.shared.hooks import GONE_AT, VALUES, Phase
+from guards.shared.storage import Disks, Entry, StorageKind
+from guards.storage.profile import Profile, Step, patience
+from guards.storage.sequence import FRESH, Sequence
+from guards.storage.steps import Action, Call, Refused
+
+START = datetime(2030, 1, 1, tzinfo=UTC)
+WIPED = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
+KEPT = replace(WIPED, disks=Disks.KEPT)
+PROFILE = Profile((), {phase: Step("", changes=True) for phase in Phase}, manual="purge them yourself")
+MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "host"}
+
+
+def node(uid: str, boot: str = "", ready: str = "True", since: float = 0, created: float = -9000) -> dict:
+    def at(seconds: float) -> str:
+        return f"{START + timedelta(seconds=seconds):%Y-%m-%dT%H:%M:%SZ}"
+
+    condition = {"type": "Ready", "status": ready, "lastTransitionTime": at(since)}
+    status = {"conditions": [condition], "nodeInfo": {"bootID": boot or f"boot of {uid}"}}
+    return {"metadata": {"name": "host", "uid": uid, "creationTimestamp": at(created)}, "status": status}
+
+
+@dataclass
+class World:
+    """The workload cluster, the clock and the storage system."""
+
+    entry: Entry = WIPED
+    seconds: float = 0
+    nodes: dict = field(default_factory=lambda: {"host": node("old")})
+    disks: list = field(default_factory=lambda: ["a", "b"])
+    flagged: bool = False
+    back: bool = True
+    errors: list = field(default_factory=list)
+    """What the next calls of `discard` raise."""
+    delays: list = field(default_factory=list)
+    """How long the next calls of `discard` take."""
+    discarded: dict = field(default_factory=dict)
+    """When each disk was discarded, and how old the evidence was."""
+    prepared: str = ""
+
+    def run(self, phase: Phase, **values: str) -> str:
+        call = Call(self.entry, dict.fromkeys(VALUES, "") | MACHINE | values, self, lambda: self, self.sleep, print)
+        end = self.seconds + patience(self.entry, phase)
+        return Sequence(phase, call, self, PROFILE, lambda: self.seconds).run(end)
+
+    def before(self, **nodes: dict) -> "World":
+        """Run the step before the machine, and then replace the Nodes."""
+        self.prepared = self.run(Phase.BEFORE_MACHINE)
+        self.nodes = nodes or {"host": node("new")}
+        return self
+
+    def after(self, **values: str) -> None:
+        usual = {"successor": "w-4", "successor_node": "host", GONE_AT: START.isoformat(), "prepared": self.prepared}
+        self.run(Phase.AFTER_MACHINE, **usual | values)
+
+    def refuses(self, text: str, **values: str) -> None:
+        with pytest.raises(Refused, match=text):
+            self.after(**values)
+        assert (self.discarded, self.flagged) == ({}, False)
+
+    def sleep(self, seconds: float) -> None:
+        self.seconds += seconds
+
+    def now(self) -> datetime:
+        return START + timedelta(seconds=self.seconds)
+
+    def get(self, kind, namespace, name):
+        if name not in self.nodes:
+            raise NotFound(name)
+        return self.nodes[name]
+
+    def record(self, call):
+        return {"disks": list(self.disks)} if self.disks else {}
+
+    def prepare(self, call, record):
+        return [Action("set the flag", lambda: setattr(self, "flagged", True))]
+
+    def release(self, call, record):
+        return [Action("clear the flag", lambda: setattr(self, "flagged", False))]
+
+    def await_return(self, call, record):
+        if not self.back:
+            raise Refused("disk a is not back")
+
+    def discard(self, call, record):
+        read = self.seconds
+        self.seconds += self.delays.pop(0) if self.delays else 0
+        if self.errors:
+            raise self.errors.pop(0)
+
+        def purge(disk: str) -> Action:
+            return Action(f"purge {disk}", lambda: self.discarded.update({disk: (self.seconds, self.seconds - read)}))
+
+        return [purge(disk) for disk in record["disks"] if disk not in self.discarded]
+
+
+def test_only_the_recorded_disks_are_discarded_once_the_grace_period_has_passed():
+    world = World().before()
+    assert world.flagged
+    world.disks.append("new")
+    world.after()
+    assert (world.discarded, world.flagged) == ({"a": (300, 0), "b": (300, 0)}, False)
+
+
+@pytest.mark.parametrize(
+    ("successor", "gone", "expected"),
+    [
+        (node("new", since=-200), -250, 100),
+        (node("new", since=-900), -950, 0),
+        (node("new", since=-900), -50, 250),
+        (node("new", since=-900, created=-100), -950, 200),
+    ],
+    ids=["retry", "long ago", "gone after the successor was Ready", "slow kubelet clock"],
+)
+def test_grace_period_counts_from_the_latest_observable_time(successor, gone, expected):
+    world = World().before(host=successor)
+    world.after(**{GONE_AT: (START + timedelta(seconds=gone)).isoformat()})
+    assert world.discarded["a"][0] == expected
+
+
+def test_scale_down_waits_the_grace_period_from_when_the_machine_was_gone():
+    world = World().before(other=node("other"))
+    world.after(successor="", successor_node="")
+    assert world.discarded["a"][0] == 300
+
+
+@pytest.mark.parametrize(("entry", "successor"), [(KEPT, "w-4"), (KEPT, ""), (WIPED, "w-1")])
+def test_kept_disks_and_in_place_updates_discard_nothing_whether_the_disks_return_or_not(entry, successor):
+    world = World(entry).before()
+    world.after(successor=successor)
+    assert (world.discarded, world.flagged, world.seconds) == ({}, False, 0)
+    world = World(entry, back=False).before()
+    world.refuses("disk a is not back", successor=successor)
+    assert 890 < world.seconds <= 900
+
+
+def test_nothing_is_discarded_unless_the_machine_is_known_to_be_gone():
+    World().before().refuses("not known to be gone", **{GONE_AT: ""})
+
+
+@pytest.mark.parametrize("new", [{}, {"other": node("new", ready="Unknown")}], ids=["missing", "not Ready"])
+def test_nothing_is_discarded_while_the_successors_node_is_down(new):
+    World().before(third=node("third"), **new).refuses("successor w-4 is not Ready", successor_node="other")
+
+
+@pytest.mark.parametrize(
+    ("old", "successor_node"),
+    [
+        (node("old"), "other"),
+        (node("old"), "host"),
+        (node("again", "boot of old"), "other"),
+        (node("old", "2"), "other"),
+    ],
+    ids=["still there", "taken for the successor", "registered again", "rebooted"],
+)
+def test_nothing_is_discarded_while_the_old_node_runs(old, successor_node):
+    World().before(host=old, other=node("new")).refuses("is still Ready", successor_node=successor_node)
+
+
+@pytest.mark.parametrize(
+    ("old", "successor_node"),
+    [(node("old", ready="Unknown"), "other"), (node("old", "2"), "host"), (node("third"), "other")],
+    ids=["dead", "object taken over by the successor", "name taken by another machine"],
+)
+def test_a_node_with_the_old_name_that_is_not_the_old_machine_does_not_hold_the_step(old, successor_node):
+    world = World().before(host=old, other=node("new"))
+    world.after(successor_node=successor_node)
+    assert list(world.discarded) == ["a", "b"]
+
+
+@pytest.mark.parametrize("entry", [WIPED, KEPT])
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [
+        ("", "is missing"),
+        ("osd.1 osd.2", "is unreadable"),
+        ('{"disks": ["a"]}', "is unreadable"),
+        ({"version": 2}, "has version 2"),
+        ({"machine": "w-2"}, "is another one"),
+        ({"node": "other"}, "is another one"),
+        ({"cluster": "default/other"}, "is another one"),
+        ({"entry": "storage-longhorn"}, "is another one"),
+    ],
+)
+def test_missing_unreadable_or_foreign_record_refuses_at_once_with_the_manual_steps(entry, change, why):
+    world = World(entry).before()
+    prepared = change if isinstance(change, str) else json.dumps(json.loads(world.prepared) | change)
+    world.refuses(f"{why}.*By hand: purge them yourself", prepared=prepared)
+    assert world.seconds == 0
+
+
+def test_record_outlives_a_correction_of_disks_and_grace():
+    world = World(KEPT).before()
+    world.entry = replace(WIPED, grace_seconds=60)
+    world.after()
+    assert world.discarded["a"][0] == 60
+
+
+def test_record_that_the_run_cannot_store_fails_before_anything_is_prepared():
+    world = World(disks=[f"disk-{number}" for number in range(400)])
+    with pytest.raises(Refused, match="stores only 4096"):
+        world.before()
+    assert not world.flagged
+
+
+def test_machine_without_data_costs_no_grace_period():
+    world = World(disks=[]).before()
+    world.after()
+    assert (world.seconds, world.flagged) == (0, False)
+
+
+@pytest.mark.parametrize("nodes", [{}, {"host": node("old", ready="Unknown")}], ids=["deleted", "dead"])
+def test_dead_node_is_recorded_and_discarded(nodes):
+    world = World(nodes=nodes).before()
+    world.after()
+    assert list(world.discarded) == ["a", "b"]
+
+
+def test_stale_evidence_is_read_again():
+    world = World(delays=[FRESH + 1, 1]).before()
+    world.after()
+    assert [age for _, age in world.discarded.values()] == [1, 1]
+    World(delays=[FRESH + 1] * 99).before().refuses("evidence is older than 30s")
+
+
+def test_evidence_that_a_system_reads_after_a_pause_of_its_own_is_fresh():
+    world = World().before()
+    world.discard = lambda call, record: call.sleep(FRESH + 1) or World.discard(world, call, record)
+    world.after()
+    assert [age for _, age in world.discarded.values()] == [0, 0]
+
+
+def test_refusals_and_outages_are_asked_again_but_a_final_refusal_is_not():
+    world = World(errors=[Refused("no manager"), Unreachable("timeout"), Forbidden("starting")]).before()
+    world.after()
+    assert world.discarded["a"][0] == 315
+    World(errors=[Refused("it is primary", final=True)]).before().refuses("it is primary")
+
+
+def test_missing_permission_ends_the_step_early_and_names_connect():
+    world = World(errors=[Forbidden("delete deployments")] * 99).before()
+    world.refuses("delete deployments; next: capi-rollout connect --cluster homelab")
+    assert world.seconds < 330
+
+
+def test_end_of_a_run_releases_a_machine_that_was_prepared_but_did_not_go():
+    world = World(KEPT).before()
+    world.run(Phase.AFTER_ROLLOUT, machine="", node="")
+    assert not world.flagged
+
+
+def test_failed_preparation_is_undone():
+    def fail() -> None:
+        raise Refused("no quorum", final=True)
+
+    world = World(KEPT)
+    world.prepare = lambda call, record: [*World.prepare(world, call, record), Action("set another", fail)]
+    with pytest.raises(Refused, match="no quorum"):
+        world.before()
+    assert not world.flagged

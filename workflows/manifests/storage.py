@@ -1,0 +1,64 @@
+"""The pod of a storage step."""
+
+from guards.exits import Exit
+from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.hooks import Phase
+from guards.shared.storage import ACCESS
+from guards.shared.workload_access import KUBECONFIGS, storage_secret
+from workflows.manifests.hook_source import VARIABLE
+from workflows.manifests.metadata import Manifest
+from workflows.manifests.steps import OUTPUTS
+from workflows.site import Site
+from workflows.site.storage_expansion import StorageHook
+
+NOT_AFTER_A_REFUSAL = f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) != {int(Exit.REFUSED)}"
+"""The Argo retry expression. A step that refuses has already asked again until its time was up."""
+_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
+
+
+def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest:
+    """Return the template of a storage step, whose values arrive in the input parameter `encoded`.
+
+    A step that changes nothing does not get the kubeconfig that may. If a later step needs it, an init container
+    verifies it before the machine goes.
+    """
+    changer = storage_secret(hook.kind)
+    verifies = phase is Phase.BEFORE_MACHINE and hook.later_changes
+    secrets = {"reader": KUBECONFIGS} | ({"changer": changer} if hook.changes or verifies else {})
+
+    def container(verb: str, *mounted: str) -> Manifest:
+        mounts = [{"name": key, "mountPath": f"{SECRETS_FOLDER}/{secrets[key]}", "readOnly": True} for key in mounted]
+        return {
+            "image": site.image.reference,
+            "imagePullPolicy": "IfNotPresent",
+            "command": ["python", "-m", "guards.storage", verb],
+            "env": [{"name": VARIABLE, "value": f"{{{{inputs.parameters.{encoded}}}}}"}],
+            "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
+            "securityContext": {
+                "allowPrivilegeEscalation": False,
+                "readOnlyRootFilesystem": True,
+                "capabilities": {"drop": ["ALL"]},
+            },
+            "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
+        }
+
+    found: Manifest = {
+        "inputs": {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", encoded)]},
+        "container": container(phase.value, "reader", *(["changer"] if hook.changes else [])),
+        "volumes": [
+            {"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}},
+            *({"name": name, "secret": _own_key(secret)} for name, secret in secrets.items()),
+        ],
+    }
+    if verifies:
+        found["initContainers"] = [{"name": ACCESS, **container(ACCESS, "reader", "changer")}]
+    if phase is Phase.BEFORE_MACHINE:
+        found["outputs"] = {
+            "parameters": [{"name": "result", "valueFrom": {"path": f"{OUTPUTS}/result", "default": ""}}]
+        }
+    return found
+
+
+def _own_key(secret: str) -> Manifest:
+    """Return a volume source with only this cluster's key. It is optional, so that the step can say what is missing."""
+    return {"secretName": secret, "items": [{"key": _KEY, "path": _KEY}], "defaultMode": 0o440, "optional": True}
