@@ -55,8 +55,8 @@ class Node:
     schedulable: bool
     tags: tuple[str, ...]
     disks: tuple[Disk, ...]
-    synced: bool
-    """Whether the status lists exactly the disks of the spec. Longhorn's webhook refuses changes until it does."""
+    unsynced: frozenset[str]
+    """The disks that only the spec or only the status lists. Longhorn's webhook refuses changes while there are any."""
     annotations: Mapping[str, str]
 
 
@@ -165,7 +165,7 @@ def read_node(item: Object) -> Node:
         schedulable=flag(item, "spec", "allowScheduling"),
         tags=texts(item, "spec", "tags"),
         disks=tuple(disks),
-        synced=specs.keys() == statuses.keys(),
+        unsynced=frozenset(specs.keys() ^ statuses.keys()),
         annotations=mapping(item, "metadata", "annotations"),
     )
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from guards.kube.ports import Object
 from guards.storage.longhorn import changes
-from guards.storage.longhorn.changes import Change, Patch, command, commands, kubectl
+from guards.storage.longhorn.changes import Change, Patch, command, commands, kubectl, merge_command
 from guards.storage.longhorn.profile import MANAGER
 from guards.storage.longhorn.record import Recorded
 from guards.storage.longhorn.state import INHERITED, SETTLE, Node, State, is_block, path_of
@@ -107,6 +107,7 @@ def retirement(state: State, old: Recorded) -> list[Change]:
         return []
     if not state.is_gone(node):
         raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_managers(state)}")
+    _require_synced(state, node)
     others = [each.path for each in node.disks if each.uuid and each.uuid not in old.by_uuid]
     others += [each.name for each in state.replicas if each.node == node.name]
     if others:
@@ -131,7 +132,14 @@ def _unless_it_formats(state: State, patch: Patch, added: Iterable[Object]) -> P
 
 
 def _require_synced(state: State, node: Node) -> None:
-    if not node.synced:
+    if node.unsynced and state.is_gone(node):
+        wanted = {each.name for each in node.disks}
+        status: Object = {"diskStatus": {name: {} if name in wanted else None for name in sorted(node.unsynced)}}
+        raise Refused(
+            f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "
+            f"Next: {merge_command(state.namespace, 'nodes', node.name, {'status': status})} --subresource=status"
+        )
+    if node.unsynced:
         raise Refused(
             f"Longhorn has not read the changed disks of Node {node.name} yet. "
             f"Next: {kubectl(state.namespace, 'describe', 'nodes', node.name)}"
