@@ -1,9 +1,10 @@
 """Run a command in a pod, through the API server's WebSocket."""
 
 import json
+import socket
 import ssl
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import ExitStack
 from dataclasses import dataclass
 from urllib.parse import quote, urlencode, urlsplit
 
@@ -39,7 +40,9 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
     channels = {each: bytearray() for each in (_STDOUT, _STDERR, _STATUS)}
     deadline = steady() + seconds
     try:
-        with closing(_open(endpoint, path, seconds)) as stream:
+        with ExitStack() as stack:
+            stream = _open(endpoint, path, seconds)
+            stack.callback(stream.shutdown)  # `close` would wait for the other side
             while not channels[_STATUS]:
                 if (left := deadline - steady()) <= 0:
                     raise TimeoutError
@@ -62,21 +65,22 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
 
 
 def _open(endpoint: Endpoint, path: str, seconds: float) -> websocket.WebSocket:
-    """Connect directly: the steps' kubeconfigs have no proxy, and the environment's is ignored as by the client."""
+    """Connect directly, as the steps' clients do. With a socket of its own, the library would use HTTPS_PROXY."""
     server = urlsplit(endpoint.url)
     context = tls_context(endpoint, ssl.CERT_REQUIRED)
     if endpoint.certificate:
         context.load_cert_chain(endpoint.certificate, endpoint.key)
+    with socket.create_connection((server.hostname, server.port or 443), seconds) as plain:
+        secure = context.wrap_socket(plain, server_hostname=endpoint.server_name or server.hostname)
     login = endpoint.authorization()
     return websocket.create_connection(
         f"wss://{server.netloc}{server.path.rstrip('/')}{path}",
         seconds,
-        sslopt={"context": context, "server_hostname": endpoint.server_name},
+        socket=secure,
         header={"Authorization": login} if login else {},
         subprotocols=["v4.channel.k8s.io"],
         suppress_origin=True,
         redirect_limit=0,
-        http_no_proxy=["*"],
     )
 
 

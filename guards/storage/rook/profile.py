@@ -68,6 +68,8 @@ def profile(entry: Entry) -> Profile:
             *([Grant("apps", ("deployments",), ("delete",), namespace)] if wiped else []),
         ),
         tested="tested on real Ceph, without Rook's operator",
+        manual="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
+        f"`kubectl rook-ceph -n {namespace} rook purge-osd ID --force`.",
     )
 
 
