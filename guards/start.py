@@ -2,12 +2,14 @@
 
 import os
 import threading
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from guards.core.heartbeats import Heartbeats
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.flags import BadInput, Command, read_command
@@ -25,10 +27,12 @@ from guards.runner.rounds import run_round
 from guards.shared.check_specs import SECRETS_FOLDER, decode
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
 from guards.shared.suspension import WAIT
+from guards.shared.workload_access import KUBECONFIGS, connected_key
 from guards.steps import Environment, run_step
 from guards.talos.ports import TalosMachines
 
 if TYPE_CHECKING:
+    from guards.checks.heartbeats import HeartbeatMonitor
     from guards.checks.monitor import Monitor
 
 
@@ -82,6 +86,8 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
         environment = replace(environment, tools=_tools(stop))
+    if command.verb in (*SCOPES, WAIT):
+        environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
     result = run_step(command.verb, environment, parameters)
     if parameters.enforce and command.verb in (*SCOPES, WAIT) and result.exit is Exit.DONE and NODE_ID in os.environ:
         journal.progress(1, 1)
@@ -113,6 +119,23 @@ def _monitor(parameters: Parameters, client: Client) -> "Monitor":
     return Monitor(
         {each: Evaluator(each, *cluster, client.connection, secrets) for each in checks}, client, client.wake
     )
+
+
+def _heartbeats(parameters: Parameters, client: Client, stop: threading.Event) -> Callable[[], Heartbeats | None]:
+    """Return the source of heartbeats. It looks for the mark of `connect` each time, as kubelet updates the mount."""
+    cluster = parameters.cluster_namespace, parameters.cluster_name
+    mark = Path(SECRETS_FOLDER, KUBECONFIGS, connected_key(*cluster))
+
+    @cache
+    def monitor() -> "HeartbeatMonitor":
+        from guards.checks.credentials import mounted
+        from guards.checks.heartbeats import HeartbeatMonitor, list_leases
+        from guards.checks.session import WorkloadCluster
+
+        workload = WorkloadCluster(*cluster, mounted(Path(SECRETS_FOLDER)))
+        return HeartbeatMonitor(partial(list_leases, workload), client, client.wake)
+
+    return lambda: monitor().follow(stop) if mark.exists() else None
 
 
 def _tools(stop: threading.Event) -> Tools:

@@ -7,6 +7,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
+from guards.core.heartbeats import Heartbeats
 from guards.core.lease_state import LeaseState, figures, has_ended, is_under_way
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -82,6 +83,8 @@ class Environment:
 
     A probe does not pass if a Secret or talosctl that it needs is unavailable.
     """
+    heartbeats: Callable[[], Heartbeats | None] = lambda: None
+    """A non-blocking function that returns the latest Node Leases, or None if the cluster is not connected."""
 
 
 POLL_AGAIN = timedelta(seconds=10)
@@ -272,6 +275,8 @@ def _poller(environment: Environment, parameters: Parameters) -> Poller:
     probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
     prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
     poller = Poller(observer, environment.clock, environment.journal, prober)
+    if parameters.enforce:
+        poller.heartbeats = environment.heartbeats
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller

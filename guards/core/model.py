@@ -8,6 +8,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Self, TypeVar
 
+from guards.core.heartbeats import Heartbeats
 from guards.core.outcomes import Probed
 from guards.core.permits import Gate
 from guards.core.readings import Reading
@@ -387,6 +388,8 @@ class Snapshot(Facts):
     readings: Mapping[Check, Reading] = field(default_factory=dict)
     """The latest result of each health check that has been evaluated."""
     probed: Probed = field(default_factory=Probed)
+    heartbeats: Heartbeats | None = None
+    """The Node Leases. None unless the cluster is connected."""
 
     def pools_of(self, scope: Scope) -> tuple[Pool, ...]:
         return tuple(pool for pool in self.pools if pool.scope is scope)

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
+from guards.core.heartbeats import Heartbeats
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
@@ -55,6 +56,7 @@ class Poller:
 
     It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
     """
+    heartbeats: Callable[[], Heartbeats | None] = lambda: None
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)
@@ -111,7 +113,8 @@ class Poller:
         return self._probed(self.observer.poll(self.observer.kinds), fresh=True)
 
     def _probed(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
-        return self.prober.with_results(snapshot, fresh=fresh) if self.prober else snapshot
+        snapshot = self.prober.with_results(snapshot, fresh=fresh) if self.prober else snapshot
+        return replace(snapshot, heartbeats=found) if (found := self.heartbeats()) else snapshot
 
     def _could_not(self, error: KubeError) -> None:
         now = self.clock.now()

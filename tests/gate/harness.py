@@ -85,6 +85,10 @@ class Cluster(Simulation):
         """Return the source of health check readings for a new pod; in this base class it is always empty."""
         return dict
 
+    def heartbeats_of_a_new_pod(self):
+        """Return the source of heartbeats for a new pod; in this base class the cluster is not connected."""
+        return lambda: None
+
     def hold(self) -> None:
         faults.annotate_cluster(self, "capi-rollout/hold", "maintenance")
 
@@ -199,8 +203,8 @@ class Run:
         talos = SimulatedTalos(cluster) if cluster.remediator else None
         outer, cluster.caller = cluster.caller, self.parameters
         try:
-            readings = cluster.readings_of_a_new_pod()
-            world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings)
+            readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
+            world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, heartbeats=beats)
             result = run_step(verb, world, self.parameters)
         finally:
             cluster.caller = outer

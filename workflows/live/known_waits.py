@@ -59,7 +59,7 @@ def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
 
 
 def _as_a_run(poll: Poll) -> Poll:
-    return replace(poll, memory=replace(poll.memory, observes=False))
+    return replace(poll, memory=replace(poll.memory, observes=False, connected=False))  # the Secret may be unread
 
 
 def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
@@ -69,6 +69,9 @@ def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
     ]
     if wait.rule == "check":
         yield replace(wait, reason=f"whether {' '.join(wait.reason.split()[:2])} passes is {UNKNOWN}")
+    elif wait.rule == "heartbeat" and (found := poll.snapshot.heartbeats) and found.error:
+        reason = f"whether the heartbeats are fresh is {UNKNOWN}"
+        yield replace(wait, reason=reason, seen=f"from this machine: {found.error}", key=ROUTINE)
     elif any(wait.rule in RULES_OF[probe] for probe in unprobed):
         reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN}"
         yield Wait("unknown", reason, key=ROUTINE, pool=wait.pool, before=wait.before)

@@ -25,6 +25,7 @@ from guards.exits import RETRIED
 from guards.parameters import ASKED, CONTRACT, ENV_PREFIX, KNOBS
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
+from guards.shared.workload_access import KUBECONFIGS
 from workflows.manifests import checks, settings
 from workflows.manifests.isolated import Script, display_name
 from workflows.manifests.metadata import REMEDIATOR
@@ -250,7 +251,10 @@ def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
     The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
     why, and the run can still replace a broken machine.
     """
-    return _numbered("checks", SECRETS_FOLDER, checks.secrets(site, of_checks=verb != "preflight"))
+    names = checks.secrets(site, of_checks=verb != "preflight")
+    if site.enforced and verb != "preflight":  # so that heartbeats need no new export after `connect`
+        names = sorted({*names, KUBECONFIGS})
+    return _numbered("checks", SECRETS_FOLDER, names)
 
 
 def _talos(site: Site) -> SecretVolume:

@@ -8,8 +8,10 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
+from guards.shared.workload_access import KUBECONFIGS, connected_key
 
 DOCTOR = "capi-rollout doctor"
+CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
 
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
@@ -57,6 +59,19 @@ def unmark(poll: Poll, machine: str) -> str:
 def resume(poll: Poll) -> str:
     """Return the `argo resume` command for this Workflow."""
     return f"argo resume -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
+
+
+def stop(poll: Poll) -> str:
+    """Return the `argo stop` command for this Workflow."""
+    return f"argo stop -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
+
+
+def unmark_connected(poll: Poll) -> str:
+    """Return the kubectl command that removes the mark of `connect`. It needs no workload API, and keeps the access."""
+    cluster = poll.snapshot.cluster
+    patch = json.dumps({"data": {connected_key(cluster.namespace, cluster.name): None}}, separators=(",", ":"))
+    secret = f"-n {poll.parameters.workflow_namespace} patch secret {KUBECONFIGS}"
+    return f"kubectl {secret} --type merge -p {shlex.quote(patch)}"
 
 
 def close(poll: Poll, replacement: str) -> str:

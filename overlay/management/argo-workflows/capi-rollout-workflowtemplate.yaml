@@ -365,11 +365,19 @@ spec:
       volumeMounts:
       - name: tmp
         mountPath: /tmp
+      - name: checks-1
+        mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs
+        readOnly: true
     volumes:
     - name: tmp
       emptyDir:
         medium: Memory
         sizeLimit: "16Mi"
+    - name: checks-1
+      secret:
+        defaultMode: 288
+        optional: true
+        secretName: capi-rollout-kubeconfigs
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false
@@ -483,11 +491,19 @@ spec:
       volumeMounts:
       - name: tmp
         mountPath: /tmp
+      - name: checks-1
+        mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs
+        readOnly: true
     volumes:
     - name: tmp
       emptyDir:
         medium: Memory
         sizeLimit: "16Mi"
+    - name: checks-1
+      secret:
+        defaultMode: 288
+        optional: true
+        secretName: capi-rollout-kubeconfigs
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false

@@ -1,0 +1,81 @@
+"""Read the Node Leases of a connected cluster, in the background so that a slow API server delays no poll."""
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+from guards.checks.outcome import SEEN_LIMIT, Unusable
+from guards.checks.session import WorkloadCluster
+from guards.core.heartbeats import INTERVAL, TIMEOUT, Heartbeats, NodeLease, Pulse, after_read
+from guards.kube.access import LEASE
+from guards.kube.errors import KubeError
+from guards.kube.fields import required, spec_changed_at, text, whole
+from guards.kube.ports import Clock, Object
+from guards.shared.text import printable
+from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS
+
+DEFAULT_DURATION = 40
+"""The kubelet's default `nodeLeaseDurationSeconds`."""
+UNREADABLE = (KubeError, OSError, Unusable, ValueError)
+"""The errors of `list_leases`."""
+
+
+def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
+    """List the Node Leases with the kubeconfig that `connect` has stored."""
+    with workload.session(KUBECONFIGS, TIMEOUT.total_seconds()) as client:
+        return client.list(
+            LEASE, HEARTBEATS[0].namespace, "", lambda item: read_lease(item, client.now() + client.server_ahead())
+        )
+
+
+def read_lease(item: Object, server_time: datetime) -> NodeLease:
+    written = spec_changed_at(item)
+    return NodeLease(
+        node=required(item, "metadata", "name"),
+        renewal=text(item, "spec", "renewTime"),
+        duration=timedelta(seconds=whole(item, "spec", "leaseDurationSeconds") or DEFAULT_DURATION),
+        age=server_time - written if written else None,
+    )
+
+
+@dataclass
+class HeartbeatMonitor:
+    """Keeps the latest heartbeats. They are in memory only, so a new pod waits for one renewal of every Lease."""
+
+    read: Callable[[], list[NodeLease]]
+    clock: Clock
+    wake: Callable[[], object] = lambda: None
+    """Called when the state of a Node changes, and when reads begin or cease to fail."""
+    latest: Heartbeats = field(default_factory=Heartbeats)
+    _started: bool = False
+
+    def follow(self, stop: threading.Event) -> Heartbeats:
+        """Return the latest heartbeats. The first call starts a thread, which runs until `stop` is set.
+
+        The thread needs the step's clock, so it must not start before the first poll.
+        """
+        if not self._started:
+            threading.Thread(target=self._repeat, args=(stop,), name="heartbeats", daemon=True).start()
+        self._started = True
+        return self.latest
+
+    def refresh(self) -> None:
+        started, before = self.clock.now(), self.latest
+        try:
+            leases = self.read()
+            self.latest = after_read(before, leases, started, self.clock.now())
+        except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
+            cause = str(error) if isinstance(error, UNREADABLE) else ""
+            self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", SEEN_LIMIT))
+        if _state(before) != _state(self.latest) or (before.is_outdated(started) and not self.latest.error):
+            self.wake()
+
+    def _repeat(self, stop: threading.Event) -> None:
+        while not stop.is_set():
+            self.refresh()
+            stop.wait(INTERVAL.total_seconds())
+
+
+def _state(found: Heartbeats) -> tuple[bool, bool, dict[str, Pulse]]:
+    return bool(found.error), found.read_at is None, {node: found.pulse(node) for node in found.beats}

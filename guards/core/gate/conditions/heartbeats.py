@@ -1,0 +1,76 @@
+"""On a connected cluster, wait until every Node that Cluster API reports as Ready has a fresh heartbeat.
+
+This only delays. Whether a machine is down or broken is still for Cluster API to report, and the budget then counts it.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.machines.removals import Loss, Removal
+from guards.core.gate.machines.roster import is_departing
+from guards.core.heartbeats import Pulse
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_in_update, is_ready
+from guards.core.run_state import RunState
+from guards.core.verdict import Wait
+from guards.core.wording import few
+
+_CAUSES = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no Lease"}
+
+
+def note_connection(poll: Poll) -> RunState:
+    """Record that the cluster is connected, so that a lost Secret cannot turn the rule off for this run."""
+    return replace(poll.memory, connected=True) if poll.snapshot.heartbeats else poll.memory
+
+
+def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Delay the removal of machines that still work. A machine that goes alone needs no heartbeat of its own."""
+    works = not removal.is_repair or any(m.node_ready is Ready.TRUE for m in removal.machines)
+    if works and removal.loss > Loss.BROKEN:
+        yield from _waits(poll, removal.machines[0] if len(removal.machines) == 1 else None)
+
+
+def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
+    """Return the waits for heartbeats that keep a step from succeeding."""
+    if poll.memory.observes:
+        return tuple(each for each in poll.memory.waits if each.rule == "heartbeat" and not each.before)
+    return tuple(_waits(poll, None))
+
+
+def lacks_heartbeat(wait: Wait) -> bool:
+    """Return whether the wait is for a stale, missing or unreadable Lease, rather than for the next renewal."""
+    return wait.rule == "heartbeat" and wait.key != ROUTINE
+
+
+def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
+    found, connect = poll.snapshot.heartbeats, commands.cli(poll, "connect")
+    if found is None:
+        if poll.memory.connected:
+            anew = f"{commands.stop(poll)}; {commands.cli(poll, 'submit')}"
+            reason = f"the cluster is no longer connected; next: {connect}; or, to roll without heartbeats: {anew}"
+            yield Wait("heartbeat", reason, key="disconnected")
+        return
+    if found.error or found.is_outdated(poll.now):
+        reason = f"the Node Leases cannot be read ({found.error or 'no current result'}); next: restore the workload "
+        reason += f"cluster's API, or renew the access: {connect}; {_last_resort(poll)}"
+        yield Wait("heartbeat", reason, key="unreadable")
+        return
+    pulses = [(m, found.pulse(m.node)) for m in poll.snapshot.machines if m is not going and _is_relied_on(m, poll)]
+    if silent := [(machine, pulse) for machine, pulse in pulses if pulse in _CAUSES]:
+        nodes = few(f"Node {m.node} of Machine {m.name} {_CAUSES[pulse]}" for m, pulse in silent)
+        reason = f"{nodes}, but Cluster API reports it as Ready; next: check its power, network and kubelet; if the "
+        reason += f"Machine stays Ready, bring Cluster API's controller back: {commands.CORE_CONTROLLER}; "
+        yield Wait("heartbeat", reason + _last_resort(poll), key=silent[0][0].uid)
+    elif any(pulse is Pulse.AWAITED for _, pulse in pulses):
+        yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE)
+
+
+def _is_relied_on(machine: Machine, poll: Poll) -> bool:
+    """Return whether the other rules take the machine's Node for alive. Any other machine uses the budget already."""
+    return bool(machine.node) and is_ready(machine) and not (is_departing(machine) or is_in_update(machine, poll))
+
+
+def _last_resort(poll: Poll) -> str:
+    return f"as a last resort, let later runs ignore heartbeats: {commands.unmark_connected(poll)}"

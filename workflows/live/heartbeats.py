@@ -1,0 +1,45 @@
+"""Read a connected cluster's Node Leases from the operator's machine, to predict what a run would wait for."""
+
+from dataclasses import dataclass
+
+from guards.checks.heartbeats import UNREADABLE, list_leases
+from guards.checks.outcome import SEEN_LIMIT
+from guards.checks.session import WorkloadCluster
+from guards.core.heartbeats import GAP, Heartbeats, estimated
+from guards.core.model import Snapshot
+from guards.kube.errors import KubeError
+from guards.kube.fields import mapping
+from guards.kube.ports import ManagementCluster
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS, connected_key
+from workflows.live.checks import SECRET, secrets_in
+
+
+@dataclass
+class HeartbeatReader:
+    """Estimates the heartbeats from one read, and reuses the estimate for as long as a run would use a result."""
+
+    cluster: ManagementCluster
+    namespace: str
+    """The namespace of the runs."""
+    _for: Snapshot | None = None
+    _latest: Heartbeats | None = None
+
+    def at(self, snapshot: Snapshot) -> Heartbeats | None:
+        """Return None if the cluster is not connected, or if the operator may not read the Secret that says so."""
+        if self._for is None or snapshot.taken_at - self._for.taken_at > GAP:
+            self._for, self._latest = snapshot, self._read(snapshot)
+        return self._latest
+
+    def _read(self, snapshot: Snapshot) -> Heartbeats | None:
+        cluster = snapshot.cluster.namespace, snapshot.cluster.name
+        try:
+            if connected_key(*cluster) not in mapping(self.cluster.get(SECRET, self.namespace, KUBECONFIGS), "data"):
+                return None
+        except KubeError:
+            return None
+        try:
+            leases = list_leases(WorkloadCluster(*cluster, secrets_in(self.cluster, self.namespace)))
+        except UNREADABLE as error:
+            return Heartbeats(error=printable(str(error), SEEN_LIMIT))
+        return estimated(leases, snapshot.taken_at)
