@@ -98,7 +98,8 @@ def test_only_control_plane_and_workers_steps_get_remediator_account_and_talos_c
         "workers": "capi-rollout-remediator",
         "report": "capi-rollout-runner",
     }
-    assert secrets == {"preflight": [], "control-plane": [secret], "workers": [secret], "report": []}
+    both = [secret, secret | {"secretName": "capi-rollout-kubeconfigs"}]
+    assert secrets == {"preflight": [], "control-plane": both, "workers": both, "report": []}
 
 
 def test_max_remediations_is_zero_unless_remediation_is_enabled(template: Template, acting: Template) -> None:
