@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from enum import StrEnum
 from fnmatch import fnmatchcase
 
-from guards.shared.rules import PRECONDITIONS
+from guards.shared.rules import PRECONDITIONS, RuleId
 
 _WAIVER = re.compile(r"([a-z-]+)(?:/([-A-Za-z0-9._*/]{1,320}))?")
 _ENTRY = re.compile(r"([A-Za-z]+)(?:=([a-z0-9][-a-z0-9.]{0,252}))?")
@@ -22,6 +22,13 @@ class Probe(StrEnum):
     HOSTS = "hosts"
     IMAGES = "images"
     DISRUPTION_BUDGETS = "disruptionBudgets"
+    LOCAL_VOLUMES = "localVolumes"
+    STORAGE = "storage"
+    """Not a key of `preconditions`: any entry of `storage` enables it."""
+
+
+PER_MACHINE: dict[Probe, RuleId] = {Probe.LOCAL_VOLUMES: "local-volume", Probe.STORAGE: "last-copy"}
+"""The probes whose outcomes hold only the machine that has the data, each with its rule."""
 
 
 def parse_probes(text: str) -> dict[Probe, str]:

@@ -20,7 +20,7 @@ RuleId = Literal[
     "approval",
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
-    "host-match", "host-power", "host-contention", "missing-image", "disruption-budget",
+    "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -224,6 +224,8 @@ PRECONDITIONS = {
     "host-contention": "another machine is waiting for a host, and could take the freed one",
     "missing-image": "the installer or OS image does not exist",
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
+    "local-volume": "a machine has a bound node-local volume that no `storage` entry covers; holds only that machine",
+    "last-copy": "a machine has data of a `storage` entry that may have no other copy; holds only that machine",
 }
 """A description of each way in which a precondition can fail, keyed by rule ID.
 

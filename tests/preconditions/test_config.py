@@ -2,9 +2,12 @@
 
 import pytest
 
+from guards.shared.workload_access import KUBECONFIGS
 from tests.authoring.site.test_canary import received, written
+from workflows.manifests.checks import secrets
 from workflows.manifests.rbac import grants
 from workflows.site import SiteError, load
+from workflows.site.strict import held_pools
 from workflows.template import build
 
 ENFORCE = "enforce: true\n"
@@ -49,3 +52,22 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
     with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*preconditions.waive") as error:
         load(written(tmp_path, **{level: f"preconditions: {{waive: ['{waiver}']}}"}))
     assert (waiver in str(error.value), "kubelet-skew" in str(error.value)) == (True, True)
+
+
+@pytest.mark.parametrize(
+    ("key", "probes"),
+    [
+        ("preconditions: {localVolumes: true}", "localVolumes"),
+        ("storage: [{kind: cloudnativepg, disks: kept}]", "storage"),
+    ],
+)
+def test_the_volume_preconditions_get_the_read_only_kubeconfig_and_no_role(tmp_path, key, probes):
+    site = load(written(tmp_path, site=ENFORCE + key))
+    assert (received(build(site)).preconditions, secrets(site, of_checks=False)) == (probes, [KUBECONFIGS])
+    assert "templates" not in repr(granted(tmp_path, ENFORCE + key) - granted(tmp_path, ENFORCE))
+
+
+def test_with_local_volumes_strict_protection_holds_the_scale_down_of_every_pool(tmp_path):
+    for enabled in (True, False):
+        site = load(written(tmp_path, site=f"{ENFORCE}protect: strict\npreconditions: {{localVolumes: {enabled}}}"))
+        assert ("any" in held_pools(site, site.enforced[0])) == enabled

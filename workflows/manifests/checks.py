@@ -4,19 +4,23 @@ from collections.abc import Iterator
 
 from guards.kube.access import Rule
 from guards.shared.check_specs import Check, ObjectCheck
+from guards.shared.workload_access import KUBECONFIGS
 from workflows.site import Site
 from workflows.site.checks import checks_of
+from workflows.site.storage import entries_of
 
 ROLE = "capi-rollout-checks"
 
 
 def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
-    """Return the names of the Secrets that the health checks and the PodDisruptionBudget precondition use.
+    """Return the names of the Secrets that the health checks and the preconditions use.
 
     If `of_checks` is false, leave out those of the health checks.
     """
     budgets = site.preconditions.disruption_budgets
     names = {check.source.secret for _, check in _all(site) if check.source.secret and of_checks}
+    if any(site.preconditions.local_volumes or entries_of(site, cluster) for cluster in site.enforced):
+        names.add(KUBECONFIGS)
     return sorted(names | ({budgets.secret} if budgets and site.enforced else set()))
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from guards.kube.access import BOOTSTRAP, INFRASTRUCTURE, METAL3, SIDERO, Rule, pluralized
+from guards.shared.preconditions import PER_MACHINE, parse_probes
 from workflows.site import Site
 from workflows.site.clusters import Cluster
 
@@ -17,7 +18,8 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     ClusterRole.
     """
     found: dict[str, dict[Rule, None]] = {}
-    for cluster in site.enforced if site.preconditions.probes else ():
+    reads_templates = parse_probes(site.preconditions.probes).keys() - PER_MACHINE.keys()
+    for cluster in site.enforced if reads_templates else ():
         for namespace, rule in _needed(site, cluster):
             found.setdefault(namespace, {})[rule] = None
     return {namespace: tuple(each) for namespace, each in found.items()}

@@ -82,7 +82,7 @@ class Site(Part):
     protect: Protect = False
     """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
     unavailability budget. `strict` also rejects deleting a Cluster, and holds the scale-down of a pool with a soak, a
-    check or a hook per machine until a run permits it. See docs/gitops.md.
+    check, a hook per machine or `localVolumes` until a run permits it. See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
@@ -388,8 +388,8 @@ class Site(Part):
             own["waive"] = ",".join(waived)
         if not self.enforces(cluster):
             return own
-        if self.preconditions.probes:
-            own["preconditions"] = self.preconditions.probes
+        if probes := self.preconditions.probes_with(storage=bool(entries_of(self, cluster))):
+            own["preconditions"] = probes
         order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
         if canary := self._canary_of(cluster):
             own["canary"] = canary

@@ -55,6 +55,8 @@ class Preconditions(ClusterPreconditions):
 
     The step pods must be able to reach the workload cluster.
     """
+    local_volumes: bool = False
+    """Hold a machine that has a bound node-local volume which no `storage` entry covers. Needs `connect`."""
 
     @property
     def probes(self) -> str:
@@ -66,5 +68,10 @@ class Preconditions(ClusterPreconditions):
             Probe.HOSTS: self.hosts,
             Probe.IMAGES: self.images,
             f"{Probe.DISRUPTION_BUDGETS}={budgets and budgets.secret}": budgets,
+            Probe.LOCAL_VOLUMES: self.local_volumes,
         }
         return ",".join(name for name, on in enabled.items() if on)
+
+    def probes_with(self, *, storage: bool) -> str:
+        """Return `probes` for one cluster. A `storage` entry adds the probe for last copies."""
+        return ",".join(filter(None, (self.probes, Probe.STORAGE if storage else "")))

@@ -11,7 +11,9 @@ from workflows.site.model import Site
 
 
 def held_pools(site: Site, cluster: Cluster) -> HeldPools:
-    """Return the worker pools of a strict cluster that have a soak time, a check or a hook per machine."""
+    """Return the worker pools of a strict cluster that have a soak time, a check, a hook per machine or
+    `localVolumes`.
+    """
     if not site.is_strict(cluster):
         return HeldPools()
     values, checked = site.own_parameters(cluster), {check.pool for check in checks_of(site, cluster)}
@@ -19,7 +21,8 @@ def held_pools(site: Site, cluster: Cluster) -> HeldPools:
 
     def is_guarded(key: str) -> bool:
         settings = canary.get(key) or canary.get("")
-        return bool((settings and settings.soak) or checked & {"", key}) or _has_machine_hooks(values, key)
+        waits = bool((settings and settings.soak) or checked & {"", key}) or _has_machine_hooks(values, key)
+        return waits or site.preconditions.local_volumes
 
     held = {pool.name: is_guarded(pool_key(Scope.WORKERS, pool.name)) for pool in cluster.workers}
     held |= dict.fromkeys(cluster.exempt.machine_deployments, False)

@@ -1,0 +1,91 @@
+"""The preconditions `local-volume` and `last-copy`. Unlike the others, they hold only the machine that has the data."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Loss, Removal, loss_of, removals
+from guards.core.gate.machines.tracking import never_ready
+from guards.core.model import Machine, Pool
+from guards.core.outcomes import Outcome, Status
+from guards.core.permits import MACHINE_SET
+from guards.core.poll import Poll, is_ready
+from guards.core.verdict import Wait
+from guards.shared.preconditions import PER_MACHINE, how_to_waive, is_waived, parse_probes
+
+MOST_NAMED = 10
+"""How many claims a run names for one removal. Its waits are stored in the Lease."""
+
+
+def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
+    """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
+    fresh = never_ready(poll)
+    names = {m.name for m in machines if m.node and m.name not in fresh and loss_of(poll, m) is not Loss.NOTHING}
+    found: list[Outcome] = []
+    for probe, rule in PER_MACHINE.items() if names else ():
+        if (results := poll.snapshot.probed.outcomes.get(probe)) is not None:
+            found += [each for each in results if each.pool == str(pool) and each.machine in ("", *names)]
+        elif probe in parse_probes(poll.parameters.preconditions) and not poll.memory.observes:
+            found.append(Outcome(rule, Status.UNKNOWN, str(pool), pool.name, f"{rule} has not been evaluated"))
+    return found
+
+
+def against_a_wipe(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
+    """Return the outcomes that forbid wiping these machines."""
+    waivers = poll.parameters.waive
+    return [each for each in at_stake(poll, pool, machines) if not is_waived(waivers, each.rule, each.name)]
+
+
+def to_be_wiped(poll: Poll, pool: Pool) -> list[Machine]:
+    """Return the pool's machines that this rollout or a held scale-down may wipe."""
+    next_up = {m.uid for removal in removals(poll, pool) for m in _could_go(poll, pool, removal)}
+    machines = [m for m in living(poll.snapshot.machines_in(pool)) if m.outdated or m.uid in next_up]
+    return _not_updated_in_place(poll, pool, machines)
+
+
+def _could_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+    """Return the machines that the controller could remove with this permit.
+
+    A worker's permit names only its MachineSet, which prefers any unhealthy machine to one that is not annotated.
+    """
+    going = list(removal.machines)
+    if removal.permit.kind != MACHINE_SET or not going:
+        return going
+    peers = [m for m in living(poll.snapshot.machines_in(pool)) if m.machine_set == removal.permit.uid]
+    marked = all(m.goes_first for m in going)
+    return going + [m for m in peers if m not in going and (m.goes_first or not marked) and not is_ready(m)]
+
+
+def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
+    """Leave out the workers that are known to be updated in place.
+
+    A pool with a surplus deletes some after moving them. A control-plane provider decides only once it has the permit.
+    """
+    surplus = len(living(poll.snapshot.machines_in(pool))) > pool.replicas
+    moving = {each.uid for each in pool.sets if each.outdated and each.moves and not surplus}
+    return [m for m in machines if m.machine_set not in moving]
+
+
+def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield a reason to wait for each volume that this removal could destroy.
+
+    It pages at once, except during another replacement, whose rebuild may end it.
+    """
+    found = against_a_wipe(poll, pool, _not_updated_in_place(poll, pool, _could_go(poll, pool, removal)))
+    records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
+    rebuilding = any(each.departed_at for each in records)
+    restart = f"{commands.cli(poll, 'stop')}; {commands.submit(poll)}"
+    for each in found[:MOST_NAMED]:
+        failed = each.status is Status.FAILED
+        text = each.text if failed else f"not checked: {each.text}"
+        if each.machine not in ("", *(m.name for m in removal.machines)):
+            first = "; ".join(commands.mark(poll, m.name) for m in removal.machines)
+            text += f"; the controller could pick {each.machine}, which is not Ready; to prevent that: {first}"
+        text += f"; {how_to_waive(each.rule, each.name)}, then: {restart}"
+        wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
+        yield replace(wait, urgent=failed and not (rebuilding and each.rule == "last-copy"))
+    if more := found[MOST_NAMED:]:
+        yield Wait(more[0].rule, f"{len(more)} more volumes; to list them: {commands.cli(poll, 'plan')}", key="more")

@@ -1,0 +1,78 @@
+"""Probes: no machine has a node-local volume that nothing looks after, or the last copy of some data."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TypeVar
+
+from guards.checks.outcome import Unusable
+from guards.checks.session import WorkloadCluster
+from guards.core.gate.machines.order import living
+from guards.core.model import Pool
+from guards.core.outcomes import Outcome, Status
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
+from guards.probes.context import SECONDS, Context
+from guards.shared.cli_hints import cli_hint
+from guards.shared.rules import RuleId
+from guards.shared.storage import parse_storage
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.copies import Copies, LastCopy, copies_of
+from guards.storage.volumes import local_volumes as read_local_volumes
+
+T = TypeVar("T")
+
+
+def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
+    """Yield an outcome for each bound node-local volume on the pool's machines that no `storage` entry covers."""
+    return _outcomes(context, pool, "local-volume", context.once(_uncovered))
+
+
+def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
+    """Yield an outcome for each last copy that a `storage` entry finds on the pool's machines."""
+    found = context.once(systems)
+    last = found if isinstance(found, str) else [each for system in found for each in system.last]
+    return _outcomes(context, pool, "last-copy", last)
+
+
+def systems(context: Context) -> list[Copies] | str:
+    """Return what each storage system knows about its copies, or why that cannot be read."""
+    if not (entries := parse_storage(context.parameters.storage)):
+        return []
+    return from_workload(context, KUBECONFIGS, lambda client: [copies_of(entry, client) for entry in entries])
+
+
+def from_workload(context: Context, secret: str, read: Callable[[Client], T]) -> T | str:
+    """Read the workload cluster. Return an error as text, because raising it would fail the whole poll."""
+    new = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
+    workload: WorkloadCluster = context.kept.setdefault("workload-cluster", new)
+    try:
+        with workload.session(secret, SECONDS) as client:
+            return read(client)
+    except (KubeError, OSError, Unusable, ValueError) as error:
+        return str(error)
+
+
+def _uncovered(context: Context) -> list[LastCopy] | str:
+    """Return the node-local volumes that no entry covers. For all that is known, each is a last copy."""
+    if isinstance(found := context.once(systems), str):
+        return found
+    if isinstance(volumes := from_workload(context, KUBECONFIGS, read_local_volumes), str):
+        return volumes
+    covered = {claim for system in found for claim in system.covered}
+    fix = "move its data, or add the entry for its storage system (docs/storage.md)"
+    return [
+        LastCopy(node, claim, f"claim {claim} is on a disk of Node {node}, and no storage entry covers it; {fix}")
+        for node, claim in ((each.node, each.volume.claim) for each in volumes)
+        if claim not in covered
+    ]
+
+
+def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCopy] | str) -> Iterator[Outcome]:
+    if isinstance(found, str):
+        connect = cli_hint("connect", context.snapshot.cluster.name, context.namespace)
+        text = f"the volumes cannot be read: {printable(found, 400)}; if access is missing, run: {connect}"
+        yield Outcome(rule, Status.UNKNOWN, str(pool), pool.name, text)
+        return
+    for machine in living(context.snapshot.machines_in(pool)):
+        own = (each for each in found if each.node == machine.node)
+        yield from (Outcome(rule, Status.FAILED, str(pool), each.name, each.text, machine.name) for each in own)

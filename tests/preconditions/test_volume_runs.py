@@ -1,0 +1,63 @@
+"""Simulated runs that meet a node-local volume, and what the commands report about them."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from tests.gate.harness import CP, W
+from tests.hooks.argo import BEFORE
+from tests.preconditions.served import ProbingWithHooks
+from tests.preconditions.test_plan_agrees import Live
+from tests.preconditions.test_volumes import serve
+from tests.status.world import parameters, reader
+from tests.storage.cloudnativepg.world import CLAIMS, World, on
+from workflows.live.mode import Mode
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import of_cluster
+
+pytestmark = pytest.mark.thorough
+
+ON = {"preconditions": "localVolumes"}
+
+
+def with_volumes(monkeypatch: pytest.MonkeyPatch, *machines: str) -> World:
+    world = serve(World([*CP, *W]), monkeypatch)
+    for name in machines:
+        world.claim(f"data-{name}", {"local": {}} | on(name))
+    return world
+
+
+def test_a_run_replaces_the_machines_before_the_held_one_and_the_printed_way_out_works(monkeypatch):
+    with_volumes(monkeypatch, "w-2")
+    lab = Live("cp", "w")
+    run = lab.run(3600, **ON)
+    assert (run.exit, lab.removed) == (None, [*CP, "w-1"])
+    (page,) = lab.urgent
+    (waiver,) = set(re.findall(r"add (\S+) to preconditions.waive, export and sync, then: \S+ stop", page.text))
+    lab.stop_run()
+    lab.run(waive=waiver, **ON).succeeded()
+    assert lab.removed == CP + W
+
+
+def test_no_hook_prepares_a_held_machine_and_the_run_continues_once_the_claim_is_gone(monkeypatch):
+    world, lab = with_volumes(monkeypatch, "w-1"), ProbingWithHooks("w", workers={"w": 1})
+    lab.at(600, lambda: world.remove(CLAIMS, "data-w-1"))
+    lab.run(**ON).succeeded()
+    assert [600 <= each.started < 800 for each in lab.called(BEFORE)] == [True]
+
+
+def test_a_volume_that_appears_during_the_before_hook_prevents_the_permit(monkeypatch):
+    world, lab = with_volumes(monkeypatch), ProbingWithHooks("w", workers={"w": 1})
+    lab.during(BEFORE, world.claim, "late", {"local": {}} | on("w-1"))
+    lab.run(600, **ON)
+    assert (len(lab.called(BEFORE)), lab.grants) == (1, [])
+
+
+def test_plan_lists_every_machine_that_will_be_held_and_refuses_nothing(monkeypatch):
+    with_volumes(monkeypatch, "cp-1", "w-2", "w-3")
+    live = replace(reader(Live("w")), mode=Mode(enforce=True))
+    asked = live.poller.observer.parameters = parameters(enforce="true", **ON)
+    insights = of_cluster(look_ahead(live, asked)).insights
+    assert [each.machine for each in insights if each.rule == "local-volume"] == ["w-2", "w-3"]
+    assert [each for each in insights if each.level == "error"] == []
