@@ -61,7 +61,8 @@ class Ceph:
         """Return the command line that runs a command in the cluster's root folder and namespaces."""
         names = f"/proc/{self._holder}/ns"
         enter = ["nsenter", f"--net={names}/net", f"--mount={names}/mnt", f"--pid={names}/pid_for_children"]
-        return [*enter, "chroot", str(ROOT), "env", "-i", "PATH=/usr/bin:/usr/sbin", *command]
+        # Like the test cluster, Ceph has priority over the tests: its timeouts are real.
+        return ["nice", "-n", "-10", *enter, "chroot", str(ROOT), "env", "-i", "PATH=/usr/bin:/usr/sbin", *command]
 
     def run(self, *command: str) -> str:
         line = self.inside("timeout", "-s", "KILL", "120", *command)
