@@ -5,7 +5,6 @@ from pathlib import Path
 
 import yaml
 
-from tests.checks.test_recipes import CHECKS
 from workflows import export
 
 ROOT = Path(__file__).parents[1]
@@ -14,7 +13,7 @@ PAGE = (ROOT / "docs/your-first-upgrade.md").read_text(encoding="utf-8")
 (HOOK,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 
-def test_export_of_the_tutorials_config_includes_its_hook_health_checks_and_install_folder(tmp_path: Path) -> None:
+def test_export_of_the_tutorials_config_includes_its_hook_storage_and_install_folder(tmp_path: Path) -> None:
     (tmp_path / "rollout.yaml").write_text(CONFIG)
     (tmp_path / "hooks").mkdir()
     (tmp_path / "hooks/etcd_snapshot.py").write_text(HOOK)
@@ -23,10 +22,17 @@ def test_export_of_the_tutorials_config_includes_its_hook_health_checks_and_inst
 
     template = (tmp_path / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml").read_text()
     assert "claimName: etcd-backup" in template
-    assert "longhorn-disks" in template
+    assert "hook-after-machine-storage-cloudnativepg" in template
     assert (tmp_path / "overlay/install/kustomization.yaml").exists()
 
 
-def test_hook_and_checks_in_the_first_upgrade_tutorial_equal_the_tested_examples() -> None:
+def test_hook_in_the_first_upgrade_tutorial_equals_the_tested_example() -> None:
     assert (ROOT / "examples/hooks/etcd_snapshot.py").read_text().endswith(HOOK)
-    assert yaml.safe_load(CONFIG)["checks"] == [CHECKS["longhorn"], CHECKS["longhorn-disks"]]
+
+
+def test_snapshot_claim_is_bound_to_a_volume_outside_the_cluster() -> None:
+    (manifests,) = re.findall(r"<<END\n(.*?)END\n", PAGE, re.DOTALL)
+    volume, claim = yaml.safe_load_all(manifests)
+    assert (claim["spec"]["volumeName"], claim["spec"]["storageClassName"]) == (volume["metadata"]["name"], "")
+    assert "nfs" in volume["spec"]
+    assert f'claim_name="{claim["metadata"]["name"]}"' in HOOK

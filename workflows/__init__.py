@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template
     from workflows.library.runs import MaybeSubmitted, Run, RunError, RunResult, StillRunning, submit, wait
     from workflows.sensor import trigger
-    from workflows.site import Hook, Site, SiteError
+    from workflows.site import Hook, Site, SiteError, Storage
     from workflows.template import build as workflow_template
 
 __all__ = [
@@ -29,6 +29,7 @@ __all__ = [
     "Site",
     "SiteError",
     "StillRunning",
+    "Storage",
     "export",
     "hera_backstop",
     "hera_workflow",
@@ -48,6 +49,7 @@ _PLACES = {
     "Site": ("workflows.site", "Site"),
     "SiteError": ("workflows.site", "SiteError"),
     "StillRunning": ("workflows.library.runs", "StillRunning"),
+    "Storage": ("workflows.site", "Storage"),
     "export": ("workflows.exporter.files", "export"),
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),

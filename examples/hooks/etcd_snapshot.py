@@ -6,9 +6,9 @@
 
 Argo's namespace needs a PersistentVolumeClaim and a Secret, both named `etcd-backup`. The Secret holds a talosconfig
 per cluster under the key `<namespace>.<cluster>`. It must name exactly one node; while that node is down, the hook
-fails. No RBAC permissions are needed.
+fails. The volume must be outside the cluster that is replaced, such as an NFS export. No RBAC permissions are needed.
 
-    talosctl -n 192.168.10.11 config new default.homelab --roles os:etcd:backup
+    talosctl -n 192.168.10.11 config new default.homelab --roles os:etcd:backup --crt-ttl 8760h
     talosctl --talosconfig default.homelab config node 192.168.10.11
     kubectl -n argo create secret generic etcd-backup --from-file=default.homelab
 

@@ -1,4 +1,7 @@
-"""The pods of the storage steps, on real Argo and a real kubelet. The management cluster stands in for a workload one."""
+"""The pods of the storage steps, on real Argo and a real kubelet.
+
+The management cluster stands in for the workload cluster.
+"""
 
 import base64
 import json

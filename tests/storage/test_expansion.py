@@ -13,7 +13,7 @@ from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from guards.storage.profile import patience, profile_of
 from tests.authoring.hooked import EXAMPLE, NOTIFY, by_name
 from tests.plan.test_waits import planned
-from workflows import Site, SiteError
+from workflows import Site, SiteError, Storage
 from workflows.manifests import checks
 from workflows.manifests.run_defaults import site_values
 from workflows.plan.markdown import markdown
@@ -70,6 +70,11 @@ def test_entry_of_a_cluster_replaces_the_one_for_the_same_namespace_and_watch_mo
     assert [hook.name for hook in site.hooks_in(Phase.AFTER_MACHINE)] == ["storage-rook", "storage-rook-second"]
     ends = [hooks_of(site.own_parameters(each)["hooks"], Phase.AFTER_ROLLOUT, ()) for each in site.enforced]
     assert ends == [(), ("storage-rook",)]
+
+
+def test_entry_can_be_given_in_python() -> None:
+    given = dict(site_with()) | {"storage": [Storage(kind="rook", disks="wiped")]}
+    assert by_name(Site(**given)) == by_name(site_with(ROOK)) != {}
 
 
 def test_long_namespaces_give_distinct_names_that_fit_a_hook() -> None:

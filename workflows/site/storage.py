@@ -17,7 +17,10 @@ def _usable_grace(text: str) -> str:
 
 
 class Storage(Part):
-    """A storage system of a workload cluster. It brings its checks, steps, waivers and permissions."""
+    """A storage system of a workload cluster. It brings its checks, steps, waivers and permissions.
+
+    In Python, list it in a `Site`'s `storage`: `Storage(kind="rook", disks="wiped")`.
+    """
 
     kind: Annotated[str, Field(pattern=STORAGE_KIND)]
     """`rook`, `longhorn` or `cloudnativepg`. Longhorn was never tested with attached volumes."""

@@ -1,6 +1,8 @@
 """Tests of the example hook that silences a Node's alerts, against a real Alertmanager on the loopback interface."""
 
+import inspect
 import json
+import textwrap
 from collections.abc import Callable
 from threading import Event
 from typing import Any
@@ -9,7 +11,6 @@ from urllib.request import Request, urlopen
 import pytest
 
 from examples.hooks.silence import create, expire
-from tests.hooks.ready_made.workload import call
 from tests.notify.test_alertmanager import alertmanager, alerts  # noqa: F401 - the fixture
 
 pytestmark = pytest.mark.thorough
@@ -20,6 +21,16 @@ ALERTS = {
     "matches as a regexp": {"node": "w1-lab", "cluster": "homelab"},
     "no node": {"cluster": "homelab"},
 }
+VALUES = {"namespace": "default", "cluster": "homelab", "machine": "workers-old", "node": "w1"}
+
+
+def call(hook: Any, **values: str) -> Any:
+    """Run the function's own source without its module, as its pod does, with the values that it declares."""
+    function, scope = hook.wrapped_function, {}
+    source = textwrap.dedent(inspect.getsource(function))
+    exec(source[source.index("def ") :], scope)
+    declared = inspect.signature(function).parameters
+    return scope[function.__name__](**{key: value for key, value in (VALUES | values).items() if key in declared})
 
 
 @pytest.fixture
