@@ -54,6 +54,7 @@ from guards.shared.naming import triggered_workflow
 from guards.shared.preconditions import parse_probes
 from guards.shared.semaphore import ENFORCED
 from guards.shared.stages import CONCLUDE
+from guards.shared.storage import step_values
 from guards.shared.suspension import WAIT
 from guards.talos.ports import BadCredential, NoCredential, TalosMachines
 
@@ -184,7 +185,7 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
         "run": parameters.workflow_name,
         "outcome": "superseded" if result.decision is Decision.SUPERSEDED else outcome,
     }
-    environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values))})
+    environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values), step_values(parameters.storage, {}))})
     return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}{failed}")
 
 

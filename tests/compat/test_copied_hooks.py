@@ -42,7 +42,7 @@ esac
     [
         ("rook", "ceph osd purge osd.7"),
         ("longhorn", "get nodes.longhorn.io"),
-        ("cloudnativepg", "get persistentvolume"),
+        ("cloudnativepg", "persistentvolumeclaims"),
     ],
 )
 def test_copied_hook_exports_with_its_documented_config_and_runs(name: str, command: str, tmp_path: Path) -> None:
