@@ -1,7 +1,7 @@
 """Whether the disks of a replaced machine are back, and the manual steps if not. Nothing here is applied."""
 
 from guards.storage.longhorn import changes
-from guards.storage.longhorn.changes import Change, commands
+from guards.storage.longhorn.changes import Change, command, commands, kubectl
 from guards.storage.longhorn.record import Recorded
 from guards.storage.longhorn.state import State, is_block, path_of
 from guards.storage.longhorn.wiped import has_inherited, live_node, retirement
@@ -48,7 +48,7 @@ def _if_lost(state: State, old: Recorded, missing: list[str]) -> str:
     lost = [each for each in state.replicas if each.disk in missing]
     if volumes := state.without_copy(lost):
         return f"They have the last replicas of the volumes {', '.join(volumes)}: do not remove them"
-    steps: list[Change] = [changes.delete_replica(each) for each in lost]
+    steps: list[Change] = []
     for node in state.nodes.values():
         if not (disks := [each for each in node.disks if each.uuid in missing]):
             continue
@@ -56,7 +56,9 @@ def _if_lost(state: State, old: Recorded, missing: list[str]) -> str:
             steps += changes.retire(node)
         else:
             steps += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]
-    return f"If they are lost, have Longhorn rebuild their replicas{_formats(old)}: {commands(state.namespace, steps)}"
+    replicas = kubectl(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing)})")
+    typed = " && ".join([replicas, *(command(state.namespace, each) for each in steps)])
+    return f"If they are lost, have Longhorn rebuild their replicas{_formats(old)}: {typed}"
 
 
 def _formats(old: Recorded) -> str:

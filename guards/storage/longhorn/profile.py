@@ -59,9 +59,10 @@ def _checks(namespace: str) -> tuple[Check, ...]:
     volumes = ObjectCheck(api, "Volume", "volumes", _VOLUMES, namespace, secret=KUBECONFIGS, allow_empty=True)
     nodes = ObjectCheck(api, "Node", "nodes", _NODES, namespace, secret=KUBECONFIGS)
     managers = ObjectCheck("apps/v1", "DaemonSet", "daemonsets", _MANAGERS, namespace, MANAGER, secret=KUBECONFIGS)
-    # A dead machine fails the last two until it is replaced. Longhorn reads each disk every 30 s.
+    # Longhorn polls a volume every 5 s and a disk every 30 s. Each attach and detach restarts the first check's time.
+    # A dead machine fails the last two until it is replaced.
     return (
-        Check("volumes", 120, volumes),
+        Check("volumes", 30, volumes),
         Check("disks", 60, nodes, skip_for_repair=True),
         Check("managers", 60, managers, skip_for_repair=True),
     )

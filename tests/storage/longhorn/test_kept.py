@@ -58,7 +58,9 @@ def test_disk_that_was_added_anew_holds_while_replicas_name_the_old_one(world: W
     record = world.replace()
     world.nodes["w1"]["status"]["diskStatus"] = {}
     world.reconcile()
-    assert "delete replicas.longhorn.io data-w1" in world.refusal(record)
+    world.type(world.refusal(record))
+    steps.await_return(world.call(), record)
+    assert set(world.replicas) == {"data-w2"}
 
 
 @pytest.mark.parametrize("extra", ["disk", "node tag", "disk tag"])

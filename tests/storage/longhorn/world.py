@@ -162,7 +162,11 @@ class World:
             _, _, namespace, verb, resource, name, *rest = shlex.split(line)
             (kind,) = (each for each in self.objects if each.resource == resource)
             assert namespace == NAMESPACE
-            if verb == "delete":
+            if name == "-l":
+                disks = rest[0].removeprefix("longhorndiskuuid in (").removesuffix(")").split(",")
+                for each in [key for key, item in self.objects[kind].items() if item["spec"]["diskID"] in disks]:
+                    self.delete(kind, each)
+            elif verb == "delete":
                 if name in self.objects[kind] or rest != ["--ignore-not-found"]:
                     self.delete(kind, name)
             elif rest[0] == "--type=json":
