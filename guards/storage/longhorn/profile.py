@@ -60,9 +60,9 @@ def _checks(namespace: str) -> tuple[Check, ...]:
     nodes = ObjectCheck(api, "Node", "nodes", _NODES, namespace, secret=KUBECONFIGS)
     managers = ObjectCheck("apps/v1", "DaemonSet", "daemonsets", _MANAGERS, namespace, MANAGER, secret=KUBECONFIGS)
     # Longhorn polls a volume every 5 s and a disk every 30 s. Each attach and detach restarts the first check's time.
-    # A dead machine fails the last two until it is replaced.
+    # A dead machine can fail all three until it is replaced. `last-copy` still holds one that has needed data.
     return (
-        Check("volumes", 30, volumes),
+        Check("volumes", 30, volumes, skip_for_repair=True),
         Check("disks", 60, nodes, skip_for_repair=True),
         Check("managers", 60, managers, skip_for_repair=True),
     )

@@ -37,6 +37,10 @@ def test_volumes(state: str, robustness: str, expected: bool) -> None:
     assert passes("volumes", {"status": {"state": state, "robustness": robustness}}) is expected
 
 
+def test_checks_that_a_dead_machine_fails_let_it_be_repaired() -> None:
+    assert [each.skip_for_repair for each in profile_of(World().entry).checks] == [True] * 3
+
+
 def test_only_volumes_may_be_absent() -> None:
     assert [name for name in ("volumes", "disks", "managers") if source(name).allow_empty] == ["volumes"]
 
