@@ -68,7 +68,7 @@ class HeartbeatMonitor:
         except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
             cause = str(error) if isinstance(error, UNREADABLE) else ""
             self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", SEEN_LIMIT))
-        if _state(before) != _state(self.latest) or (before.is_outdated(started) and not self.latest.error):
+        if _state(before) != _state(self.latest) or (before.is_outdated(self.clock.now()) and not self.latest.error):
             self.wake()
 
     def _repeat(self, stop: threading.Event) -> None:

@@ -30,6 +30,7 @@ class Cluster(Management):
     def __init__(self, simulation: Person, worker_order: str = "") -> None:
         self.person = simulation
         self.ends_when_seen = ""
+        self.secrets: dict[str, tuple[int, Any]] = {}
         values = {"default/homelab": {"enforce": str(simulation.enforce).lower(), "workerOrder": worker_order}}
         step = {"inputs": {"parameters": [{"name": "siteValues", "value": json.dumps(values)}]}}
         self.template = 200, TEMPLATE | {"spec": TEMPLATE["spec"] | {"templates": [step]}}
@@ -38,6 +39,8 @@ class Cluster(Management):
     def _answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
         if "/workflowtemplates/" in path:
             return self.template
+        if secret := self.secrets.get(path.partition("/secrets/")[2]):
+            return secret
         if path.startswith("/api/v1/nodes"):
             nodes = self.person.list(NODE, "", "", lambda node: node)
             return 200, {"apiVersion": "v1", "kind": "NodeList", "metadata": {"resourceVersion": "1"}, "items": nodes}

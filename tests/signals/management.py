@@ -125,6 +125,8 @@ class Management:
             what = (asked["verb"], asked["group"], asked["resource"], asked["namespace"], asked.get("name", ""))
             verdict = self.simulation.allowed(*what)
             return 201, body | {"status": {"allowed": verdict}}
+        if "/secrets/" in path:
+            raise NotFound("no such Secret")
         found = OBJECT.fullmatch(urlsplit(path).path.removesuffix("/status"))
         if found is None:
             return 200, self._discovery(*path.removeprefix("/apis/").split("/"))

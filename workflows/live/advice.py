@@ -24,6 +24,7 @@ HEADLINES = {
     "talos-config": "The Talos configuration is invalid",
     "hook": "A hook holds the rollout",
     "check": "A health check holds the rollout",
+    "heartbeat": "A missing heartbeat holds the rollout",
 }
 """Rule -> the problem in one short sentence."""
 _WITH_COMMANDS = NEEDS_OPERATOR - {"talos-config"} | {"back-off", "approval", "quorum-hold", "unserved-hook"}

@@ -17,6 +17,8 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import few
 
+DISCONNECTED, UNREADABLE = "disconnected", "unreadable"
+"""The keys of the waits that concern no single Node."""
 _CAUSES = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no Lease"}
 
 
@@ -50,17 +52,17 @@ def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
         if poll.memory.connected:
             anew = f"{commands.stop(poll)}; {commands.cli(poll, 'submit')}"
             reason = f"the cluster is no longer connected; next: {connect}; or, to roll without heartbeats: {anew}"
-            yield Wait("heartbeat", reason, key="disconnected")
+            yield Wait("heartbeat", reason, key=DISCONNECTED)
         return
     if found.error or found.is_outdated(poll.now):
         reason = f"the Node Leases cannot be read ({found.error or 'no current result'}); next: restore the workload "
         reason += f"cluster's API, or renew the access: {connect}; {_last_resort(poll)}"
-        yield Wait("heartbeat", reason, key="unreadable")
+        yield Wait("heartbeat", reason, key=UNREADABLE)
         return
     pulses = [(m, found.pulse(m.node)) for m in poll.snapshot.machines if m is not going and _is_relied_on(m, poll)]
     if silent := [(machine, pulse) for machine, pulse in pulses if pulse in _CAUSES]:
         nodes = few(f"Node {m.node} of Machine {m.name} {_CAUSES[pulse]}" for m, pulse in silent)
-        reason = f"{nodes}, but Cluster API reports it as Ready; next: check its power, network and kubelet; if the "
+        reason = f"{nodes}, although Cluster API reports Ready; next: check its power, network and kubelet; if the "
         reason += f"Machine stays Ready, bring Cluster API's controller back: {commands.CORE_CONTROLLER}; "
         yield Wait("heartbeat", reason + _last_resort(poll), key=silent[0][0].uid)
     elif any(pulse is Pulse.AWAITED for _, pulse in pulses):

@@ -1,0 +1,118 @@
+"""Which removals wait for the heartbeats of which Nodes."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.core.checkpoint import lasting_part, suspended
+from guards.core.gate.conditions.heartbeats import heartbeats, heartbeats_to_succeed, lacks_heartbeat, note_connection
+from guards.core.gate.machines.removals import Loss
+from guards.core.heartbeats import Beat, Heartbeats, NodeLease
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.core.verdict import Wait
+from tests.core.builders import deleting, machine
+from tests.records.builders import W_2, W_3, WORKER_POOL, ago, failed, make_poll, ready, removal
+
+W_1 = ready("w-1", 600)
+RUN = {"workflow_namespace": "argo", "workflow_name": "run-1"}
+
+
+def connected(*machines: Machine, stale: str = "", missing: str = "", awaited: str = "", **changes: object) -> Poll:
+    """Return a poll at which every Node is fresh, except those of the named Machines."""
+    poll = make_poll(*machines or (W_1, W_2, W_3), **RUN)
+    beats = {
+        m.node: Beat(
+            NodeLease(m.node, "", timedelta(seconds=40)),
+            poll.now - timedelta(seconds=60 * (m.name in stale.split())),
+            witnessed=m.name != awaited,
+        )
+        for m in poll.snapshot.machines
+        if m.name != missing
+    }
+    found = replace(Heartbeats(poll.now, beats), **changes)
+    return replace(poll, snapshot=replace(poll.snapshot, heartbeats=found))
+
+
+def held(poll: Poll, *going: Machine, loss: Loss = Loss.HEALTHY) -> list[Wait]:
+    return list(heartbeats(poll, WORKER_POOL, removal(*going or (W_1,), loss=loss)))
+
+
+@pytest.mark.parametrize("poll", [connected(), make_poll()])
+def test_fresh_heartbeats_and_an_unconnected_cluster_hold_nothing(poll: Poll) -> None:
+    assert (held(poll), heartbeats_to_succeed(poll)) == ([], ())
+
+
+@pytest.mark.parametrize(
+    ("poll", "cause", "needs_a_person"),
+    [
+        (connected(stale="w-3"), "Node node-w-3 of Machine w-3 has stopped renewing its Lease", True),
+        (connected(stale="cp-2", awaited="w-2"), "Node node-cp-2 of Machine cp-2 has stopped", True),
+        (connected(missing="w-3"), "Node node-w-3 of Machine w-3 has no Lease", True),
+        (connected(W_1, W_2, W_3, machine("w-4", foreign="has no owner"), stale="w-4"), "node-w-4", True),
+        (connected(error="401"), "the Node Leases cannot be read (401)", True),
+        (connected(read_at=connected().now - timedelta(seconds=14)), "cannot be read (no current result)", True),
+        (connected(awaited="w-3"), "waiting for a heartbeat", False),
+        (connected(read_at=None), "waiting for a heartbeat", False),
+    ],
+)
+def test_anything_but_a_fresh_heartbeat_withholds_permits_and_success(poll, cause, needs_a_person) -> None:
+    (wait,) = held(poll)
+    assert (wait,) == heartbeats_to_succeed(poll)
+    assert (cause in wait.text, lacks_heartbeat(wait), wait.urgent) == (True, needs_a_person, False)
+    assert ("; next: " in wait.text, " patch secret " in wait.text) == (needs_a_person, needs_a_person)
+
+
+def test_a_silent_machine_may_go_alone_but_takes_no_other_with_it() -> None:
+    poll = connected(stale="w-1")
+    assert held(poll, W_1) == []
+    assert held(poll, W_1, W_2, loss=Loss.SURPLUS)
+    assert heartbeats_to_succeed(poll)
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        failed("w-3", 5),
+        deleting("w-3", ready=W_3.ready),
+        machine("w-3", leaving=True),
+        machine("w-3", updating="rebooting"),
+        machine("w-3", update_changed_at=ago(10)),
+        machine("w-3", node=""),
+    ],
+)
+def test_a_machine_that_the_budget_counts_already_does_not_hold_twice(other: Machine) -> None:
+    assert held(connected(W_1, W_2, other, stale="w-3")) == []
+
+
+@pytest.mark.parametrize(
+    ("going", "loss", "waits"),
+    [
+        (W_1, Loss.NOTHING, False),
+        (failed("w-1", 900), Loss.BROKEN, False),
+        (machine("w-1", node=""), Loss.DEGRADED, False),
+        (W_1, Loss.DEGRADED, True),
+        (W_1, Loss.SURPLUS, True),
+        (failed("w-1", 5), Loss.HEALTHY, True),
+    ],
+)
+@pytest.mark.parametrize("poll", [connected(stale="w-3"), connected(error="refused")])
+def test_only_a_machine_that_may_still_work_is_held(poll: Poll, going: Machine, loss: Loss, waits: bool) -> None:
+    assert bool(held(poll, going, loss=loss)) is waits
+
+
+def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> None:
+    poll = make_poll(**RUN)
+    assert not note_connection(poll).connected
+    memory = lasting_part(suspended(note_connection(connected()), Wait("soak", ""), poll.now))
+    poll = replace(poll, memory=note_connection(replace(poll, memory=memory)))
+    (wait,) = held(poll)
+    assert lacks_heartbeat(wait)
+    assert "no longer connected; next: capi-rollout connect --cluster homelab" in wait.text
+    assert "argo stop -n argo run-1; capi-rollout submit" in wait.text
+
+
+def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:
+    stored = Wait("heartbeat", "closing"), Wait("heartbeat", "next", before="w-1"), Wait("soak", "")
+    assert heartbeats_to_succeed(make_poll(memory={"observes": True, "waits": stored})) == stored[:1]
