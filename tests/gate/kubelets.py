@@ -35,12 +35,12 @@ class Connected(Cluster):
         self.skew: dict[str, timedelta] = defaultdict(timedelta)
         """By Node name, the error of the kubelet's clock and of the clock of the API server that it writes to."""
         self._periods: dict[str, float] = {}
-        self._monitor: HeartbeatMonitor | None = None
+        self._reader: HeartbeatMonitor | None = None
         super().__init__(*changed, **options)
         self._tick()
 
     def heartbeats_of_a_new_pod(self):
-        monitor = self._monitor = HeartbeatMonitor(self.list_leases, self, lambda: self.changed.add("Machine"))
+        monitor = self._reader = HeartbeatMonitor(self.list_leases, self, lambda: self.changed.add("Machine"))
         return lambda: monitor.latest if self.marked else None
 
     def list_leases(self) -> list[NodeLease]:
@@ -67,6 +67,6 @@ class Connected(Cluster):
                 self._periods[name] = period
                 time = self.now() - timedelta(seconds=since) + self.skew[name]
                 self.leases[name] = lease(name, f"{time:%FT%T.%fZ}", f"{time:%FT%TZ}")
-        if self._monitor:
-            self._monitor.refresh()
+        if self._reader:
+            self._reader.refresh()
         self.after(INTERVAL.total_seconds(), self._tick)

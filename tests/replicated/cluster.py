@@ -16,6 +16,7 @@ from guards.shared.naming import run_metadata
 from guards.simulator import LAB, Simulation, strict
 from guards.simulator.records import Pool, Template
 from tests.gate.harness import Abandoned
+from tests.gate.kubelets import Connected
 from tests.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
 from tests.replicated.scenario import Scenario
 
@@ -171,6 +172,10 @@ def identity(permit: dict) -> tuple:
 def _windows(closes: float, opens: float) -> str:
     """Return two daily windows with this gap between them, in seconds after midnight."""
     return f"23:00 {60 + closes // 60:.0f}m;00:{opens // 60:02.0f} 20h"
+
+
+class ConnectedCluster(Connected, SlowCluster):
+    """The same cluster after `connect`."""
 
 
 class _Log(StringIO):

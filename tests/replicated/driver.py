@@ -6,7 +6,7 @@ from contextlib import redirect_stdout
 from io import StringIO
 
 from tests.gate.harness import NEW
-from tests.replicated.cluster import TIMEOUT, SlowCluster, Workflow
+from tests.replicated.cluster import TIMEOUT, ConnectedCluster, SlowCluster, Workflow
 from tests.replicated.disturbances import Disturber
 from tests.replicated.model import facts
 from tests.replicated.model.progress import DAY, GRACE, HOUR
@@ -31,7 +31,7 @@ Observer = Callable[["World", str], object]
 
 class World:
     def __init__(self, scenario: Scenario, observe: Observer | None = None) -> None:
-        self.scenario, self.cluster = scenario, SlowCluster(scenario)
+        self.scenario, self.cluster = scenario, (ConnectedCluster if scenario.connected else SlowCluster)(scenario)
         self.recorder, self.terminal = Recorder(self.cluster), Terminal(self.cluster)
         self.history, self._repository = self.recorder.history, Repository(self.cluster)
         self.history.attended = not scenario.unattended

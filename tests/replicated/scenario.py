@@ -74,6 +74,8 @@ class Scenario:
     disturbances: tuple[Disturbance, ...]
     unattended: bool = False
     """The operator only submits the first run, and a rollout that does not finish is observed for a day."""
+    connected: bool = False
+    """Whether runs require heartbeats. No seed draws it."""
 
     def undisturbed(self) -> "Scenario":
         return replace(self, disturbances=(), bad=None)

@@ -58,6 +58,12 @@ def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_opera
     assert_no_violation(draw(seed))
 
 
+@pytest.mark.parametrize("seed", seeds(0, 2, 6))
+def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: int) -> None:
+    world = assert_no_violation(replace(draw(seed), connected=True))
+    assert any("[heartbeat]" in run.log for run in world.cluster.runs)
+
+
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     "seed",
