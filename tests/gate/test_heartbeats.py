@@ -90,12 +90,16 @@ def test_a_node_that_dies_after_the_last_replacement_withholds_success_until_it_
 
 
 def test_a_waiting_run_does_not_end_as_converged_while_a_node_is_silent():
-    cluster = Connected("w", workers={"w": 1})
-    cluster.on_removal("w-1", cluster.mute.add, "cp-1")
-    cluster.after(HOUR, cluster.mute.clear)
-    run = WatchedRun(cluster, scope="workers", canary='{"": {"soak": "10m"}}', pollInterval="5m").execute()
+    cluster = Connected(workers={"w": 1})
+    earlier = cluster.pool("w").template.config
+    cluster.commit("w")
+    cluster.advance(3)
+    cluster.after(100, cluster.mute.add, "cp-1")
+    cluster.after(200, cluster.change, "w", config=earlier)
+    cluster.after(1500, cluster.mute.clear)
+    run = WatchedRun(cluster, scope="workers", canary='{"": {"beforeWorkers": true}}').execute()
     run.succeeded()
-    assert cluster.seconds > HOUR
+    assert (cluster.removed, len(run.waits), cluster.seconds > 1500) == ([], 1, True)
 
 
 def test_the_lease_of_an_earlier_node_of_the_same_name_is_not_the_successors():
