@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Build the programs of the test cluster from the Go module proxy, once per pin; results live outside the repository.
 #
-#   ci/cluster/build.sh GROUP...      api: etcd k8s · argo · capi talos lab · events nats · argocd · flux · tools (kustomize, sops, age) · helm · kind
+#   ci/cluster/build.sh GROUP...      api: etcd k8s · argo · capi talos lab · events nats · argocd · flux · tools (kustomize, sops, age) · helm
+#                                     kind · previous database (for real nodes)
 #   PRINT_BIN=1 ci/cluster/build.sh   only print the folder of the binaries
 #
 # Cold on two cores: etcd+k8s 4.5, argo 3.5, capi 2, talos 2.3, lab 1, events 2.4, tools 1.1, helm 1.5 minutes.
@@ -32,14 +33,15 @@ moddir() { # MODULE@VERSION: its folder in the module cache
   (cd / && go mod download -json "$1") | sed -n 's/.*"Dir": "\(.*\)".*/\1/p'
 }
 
-k8s_ldflags() { # without the stamp the server says v0.0.0-master, and Cluster API refuses to start
-  local v=${K8S_VERSION#v} package flags="-s -w"
+k8s_ldflags() { # VERSION; without the stamp the server says v0.0.0-master, and Cluster API refuses to start
+  local v=${1#v} package flags="-s -w"
   for package in k8s.io/component-base/version k8s.io/client-go/pkg/version; do
     flags="$flags -X $package.gitVersion=v$v -X $package.gitMajor=${v%%.*} -X $package.gitMinor=$(cut -d. -f2 <<< "$v")"
     flags="$flags -X $package.gitTreeState=clean -X $package.gitCommit=unknown -X $package.buildDate=1970-01-01T00:00:00Z"
   done
   printf '%s' "$flags"
 }
+pin_k8s() { sed -i -E "s|(k8s.io/kubernetes) v1\..*|\1 $1|; s|(=> k8s.io/[a-z-]+) v0\..*|\1 v0.${1#v1.}|" go.mod; }
 build_etcd() {
   needs_build etcd "$ETCD_VERSION" || return 0
   enter etcd; sed -i -E "s#(go.etcd.io/etcd/server/v3) v3[^ ]*#\1 $ETCD_VERSION#" go.mod
@@ -48,10 +50,10 @@ build_etcd() {
 }
 build_k8s() {
   needs_build k8s "$K8S_VERSION" || return 0
-  enter k8s; sed -i -E "s|(k8s.io/kubernetes) v1\..*|\1 $K8S_VERSION|; s|(=> k8s.io/[a-z-]+) v0\..*|\1 v0.${K8S_VERSION#v1.}|" go.mod
+  enter k8s; pin_k8s "$K8S_VERSION"
   local program packages=()
   for program in kube-apiserver kube-controller-manager kube-scheduler kubelet kubectl; do packages+=("k8s.io/kubernetes/cmd/$program"); done
-  gobuild -ldflags "$(k8s_ldflags)" -o "$bin/" "${packages[@]}"
+  gobuild -ldflags "$(k8s_ldflags "$K8S_VERSION")" -o "$bin/" "${packages[@]}"
   keep k8s; built k8s "$K8S_VERSION"
 }
 build_argo() { # not a wrapper: module zips carry no symbolic links, and signal_linux.go of the executor is one
@@ -134,14 +136,28 @@ build_kind() { # for scripts/test --kind; after k8s and capi, which bring their 
   local key="$KIND_VERSION $K8S_VERSION $CAPI_VERSION"
   needs_build kind "$key" || return 0
   install_tool "sigs.k8s.io/kind@$KIND_VERSION"
-  enter k8s; gobuild -ldflags "$(k8s_ldflags)" -o "$bin/" k8s.io/kubernetes/cmd/{kubeadm,kube-proxy}; keep k8s
+  enter k8s; gobuild -ldflags "$(k8s_ldflags "$K8S_VERSION")" -o "$bin/" k8s.io/kubernetes/cmd/{kubeadm,kube-proxy}; keep k8s
   enter capi; gobuild -ldflags "-s -w -X sigs.k8s.io/cluster-api/version.gitVersion=$CAPI_VERSION" -o "$bin/" sigs.k8s.io/cluster-api/cmd/clusterctl
   keep capi; built kind "$key"
 }
+build_previous() { # for scripts/test --nodes: the programs of a node of the previous minor version
+  needs_build previous "$K8S_PREVIOUS_VERSION" || return 0
+  enter k8s-previous; pin_k8s "$K8S_PREVIOUS_VERSION"
+  gobuild -ldflags "$(k8s_ldflags "$K8S_PREVIOUS_VERSION")" -o "$bin/previous/" tool
+  keep k8s-previous; built previous "$K8S_PREVIOUS_VERSION"
+}
+build_database() { # for scripts/test --nodes: CloudNativePG and CoreDNS
+  needs_build database "$CNPG_VERSION $COREDNS_VERSION" || return 0
+  local module=github.com/cloudnative-pg/cloudnative-pg
+  enter database; sed -i -E "s|($module) v1.*|\1 $CNPG_VERSION|; s|(coredns/coredns) v1.*|\1 $COREDNS_VERSION|" go.mod
+  gobuild -ldflags "-s -w -X $module/pkg/versions.buildVersion=${CNPG_VERSION#v}" -o "$bin/" "$module/cmd/manager" ./coredns
+  mv "$bin/manager" "$bin/cnpg-manager"
+  keep database; built database "$CNPG_VERSION $COREDNS_VERSION"
+}
 
-[ $# -gt 0 ] || fail "name one or more groups: etcd k8s argo capi talos lab events nats argocd flux tools helm kind"
+[ $# -gt 0 ] || fail "name one or more groups: etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database"
 for group in "$@"; do
-  declare -F "build_$group" > /dev/null || fail "unknown group $group (etcd k8s argo capi talos lab events nats argocd flux tools helm kind)"
+  declare -F "build_$group" > /dev/null || fail "unknown group $group (etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database)"
   exec 9> "$bin/.lock-$group"; flock 9                      # two builds of the same thing would trample each other
   ("build_$group")
 done

@@ -129,6 +129,22 @@ class Lab:
         config = {"preKubeadmCommands": [network, f"echo {time.time_ns()}", *commands]}
         self.management.patch(self.control_plane, {"spec": {"kubeadmConfigSpec": config}})
 
+    def upgrade(self, image: str, version: str) -> None:
+        """Change the node image and the Kubernetes version of both pools, as one commit would."""
+        template = self.management.get(f"devmachinetemplate/{self.name}")
+        template["metadata"] = {"name": f"{self.name}-{version}"}
+        template["spec"]["template"]["spec"]["backend"]["docker"]["customImage"] = image
+        self.management.apply(template)
+        machine = {"infrastructureRef": template["metadata"]}
+        self.management.patch(self.control_plane, {"spec": {"version": version, "machineTemplate": {"spec": machine}}})
+        self.management.patch(self.workers, {"spec": {"template": {"spec": machine | {"version": version}}}})
+
+    def is_as_created_from(self, image: str) -> bool:
+        """Return whether the cluster has only ever run this node image, and has no gate."""
+        templates = self.management.get("devmachinetemplates")
+        images = [each["spec"]["template"]["spec"]["backend"]["docker"]["customImage"] for each in templates]
+        return images == [image] and not (self.folder / "overlay").exists()
+
     def machines(self, pool: str = "") -> dict[str, Object]:
         """Return the Machines of `cp` or `workers`, or all, oldest first. A Node has its Machine's name."""
         found = sorted(self.management.get("machines"), key=lambda each: each["metadata"]["creationTimestamp"])

@@ -8,11 +8,12 @@ from collections.abc import Iterator
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import pytest
 
-from tests.nodes import client
+from tests.nodes import client, sql
 from tests.nodes.client import ConfigMaps, EtcdKeys, Gauge, Server, Servers, Unavailable, Writer, voters
 
 
@@ -133,8 +134,9 @@ def test_error_in_the_background_measurement_thread_is_raised_when_its_context_m
         measured.wait()
 
 
-def test_client_that_measures_data_loss_imports_only_the_standard_library() -> None:
-    nodes = list(ast.walk(ast.parse(Path(client.__file__).read_text())))
+@pytest.mark.parametrize("module", [client, sql])
+def test_client_that_measures_data_loss_imports_only_the_standard_library(module: ModuleType) -> None:
+    nodes = list(ast.walk(ast.parse(Path(module.__file__).read_text())))
     names = [each.module for each in nodes if isinstance(each, ast.ImportFrom)]
     names += [alias.name for each in nodes if isinstance(each, ast.Import) for alias in each.names]
-    assert {name.partition(".")[0] for name in names} <= sys.stdlib_module_names
+    assert {name.partition(".")[0] for name in names if name != client.__name__} <= sys.stdlib_module_names

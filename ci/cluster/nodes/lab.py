@@ -3,6 +3,7 @@
 import base64
 import os
 import re
+import shutil
 import tempfile
 from pathlib import Path
 from string import Template
@@ -33,11 +34,16 @@ def up(name: str) -> None:
         raise ClusterError(f"{name!r} is not a DNS label of up to 20 characters; next: scripts/cluster nodes")
     docker.check("docker")
     management_cluster()
+    create(name, pulled.node_image())
+
+
+def create(name: str, image: str) -> None:
+    """Create the workload cluster from this node image if it is missing, and wait until all machines are Ready."""
     folder(name).mkdir(parents=True, exist_ok=True)
     (folder(name) / "rollout.yaml").write_text(yaml.safe_dump(site(name), sort_keys=False))
     if not kube.kubectl("-n", name, "get", "machinedeployments", "-o", "name"):
-        version = docker.shows("docker", "exec", docker.NODE, "cat", "/kind/version").strip()
-        kube.apply(manifest(name, pulled.node_image(), version))
+        version = docker.shows("docker", "run", "--rm", "--entrypoint=cat", image, "/kind/version").strip()
+        kube.apply(manifest(name, image, version))
     say(f"waiting for the machines; watch them: kubectl -n {name} get machines -w")
     pools = f"kubeadmcontrolplane/{name}-cp", f"machinedeployment/{name}-workers"
     kube.kubectl("-n", name, "wait", *pools, "--for=jsonpath={.status.readyReplicas}=3", "--timeout=20m")
@@ -45,6 +51,17 @@ def up(name: str) -> None:
     (folder(name) / "kubeconfig").touch(mode=0o600)
     (folder(name) / "kubeconfig").write_bytes(base64.b64decode(encoded))
     say(f"{name} is up; its kubeconfig and rollout.yaml are in {folder(name)}")
+
+
+def remove(name: str) -> None:
+    """Remove a workload cluster, healthy or not, with its gate, its namespace and its folder."""
+    policies = "validatingadmissionpolicybindings,validatingadmissionpolicies"
+    gate = [each for each in kube.kubectl("get", policies, "-o", "name").split() if each.endswith(f".{name}")]
+    if gate:
+        kube.kubectl("delete", *gate)
+    shutil.rmtree(folder(name), ignore_errors=True)
+    kube.kubectl("-n", name, "delete", "cluster", name, "--ignore-not-found", "--timeout=10m")
+    kube.kubectl("delete", "namespace", name, "--ignore-not-found", "--timeout=5m")
 
 
 def folder(name: str) -> Path:

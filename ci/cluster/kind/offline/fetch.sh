@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # What kind without a registry needs of Debian and PyPI, fetched once; as root. Remove the folder for newer packages.
+# With --nodes, also what the tests on real nodes need.
 set -euo pipefail
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../../.." && pwd)
 kept=${XDG_CACHE_HOME:-$HOME/.cache}/capi-rollout/kind
@@ -32,3 +33,4 @@ once haproxy 1 unpacked haproxy liblua5.3-0 libopentracing-c-wrapper0 libopentra
 once wheels "$(sha256sum < "$lock")" wheels
 once python.tar 1 system python-is-python3,python3-pip,ca-certificates,iptables # iptables: for the image of kube-proxy
 once node.tar 1 system systemd-sysv,iptables,iproute2,kmod,jq,procps,containerd,runc,containernetworking-plugins
+[ "${1:-}" != --nodes ] || once postgres.tar 1 system postgresql-15

@@ -18,6 +18,7 @@ from ci.image import oci
 FETCHED = CACHE / "kind"
 """The folder with the downloads of fetch.sh."""
 NODE = "localhost/kind-node:offline"
+NODE_SETTINGS = ["ENV container=docker", 'ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]']
 ARGO = {"workflow-controller": "workflow-controller", "argoexec": "argoexec", "argocli": "argo"}
 """The binary in each Argo image, by image name."""
 HAPROXY = "kindest/haproxy:v20230606-42a2262b"
@@ -48,7 +49,6 @@ def load_balancer() -> None:
 
 def node() -> None:
     files = Path(render.module_folder("sigs.k8s.io/kind", pins()["KIND_VERSION"]), "images/base/files")
-    settings = ["ENV container=docker", 'ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]']
     images.IMAGES.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=FETCHED) as scratch:
         linked = []
@@ -57,33 +57,43 @@ def node() -> None:
             linked.append(program)
         shutil.copy(images.pause_archive(), scratch)
         folders = {"kind": files, "bin": BIN, "images": Path(scratch), "here": Path(__file__).parent}
-        commit(NODE, "node", folders, f"env PAUSE={images.PAUSE} /from/here/node.sh {' '.join(linked)}", settings)
+        commit(NODE, "node", folders, f"env PAUSE={images.PAUSE} /from/here/node.sh {' '.join(linked)}", NODE_SETTINGS)
 
 
 def programs() -> Iterator[tuple[str, str, str]]:
     """Yield (image reference, local binary, path in the image) for each image that the node needs."""
-    asked = docker.shows("kubeadm", "config", "images", "list", "--kubernetes-version", pins()["K8S_VERSION"])
-    for reference, program in re.findall(r"^(\S+/(etcd|kube-[a-z-]+):\S+)$", asked, re.MULTILINE):
-        yield reference, program, f"usr/local/bin/{program}"
+    yield from kubernetes_programs(BIN, pins()["K8S_VERSION"])
     for image, program in ARGO.items():
         yield f"quay.io/argoproj/{image}:{pins()['ARGO_WF_VERSION']}", program, f"bin/{program}"
     for provider in capi.PROVIDERS:
         yield image_of(provider), provider.binary, "manager"
 
 
+def kubernetes_programs(folder: Path, version: str) -> Iterator[tuple[str, str, str]]:
+    """Like `programs`, for the images that the kubeadm in this folder uses."""
+    asked = docker.shows(str(folder / "kubeadm"), "config", "images", "list", "--kubernetes-version", version)
+    for reference, program in re.findall(r"^(\S+/(etcd|kube-[a-z-]+):\S+)$", asked, re.MULTILINE):
+        yield reference, program, f"usr/local/bin/{program}"
+
+
+def link(path: str, target: str) -> tarfile.TarInfo:
+    """Return a layer's entry for a link into the node's /programs."""
+    entry = tarfile.TarInfo(path)
+    entry.type, entry.linkname = tarfile.SYMTYPE, f"/programs/{target}"
+    return entry
+
+
 def archive(folder: Path, reference: str, program: str, path: str) -> None:
     """Write an image whose program is a link into the node's /programs. kube-proxy also gets iptables."""
-    link = tarfile.TarInfo(path)
-    link.type, link.linkname = tarfile.SYMTYPE, f"/programs/{program}"
     with tarfile.open(folder / "layer", "w") as layer:
-        if program == "kube-proxy":
+        if path.endswith("kube-proxy"):
             with tarfile.open(FETCHED / "python.tar") as debian:
                 for each in (each for each in debian if IPTABLES.fullmatch(each.name)):
                     layer.addfile(each, debian.extractfile(each) if each.isfile() else None)
-        layer.addfile(link)
+        layer.addfile(link(path, program))
     user = "0" if path.startswith("usr/") else "65532"  # Kubernetes components run as root
     config = {"Entrypoint": [f"/{path}"], "User": user}
-    oci.write(folder / f"{program}.tar", reference, [oci.Layer.of(folder / "layer")], config)
+    oci.write(folder / f"{Path(program).name}.tar", reference, [oci.Layer.of(folder / "layer")], config)
 
 
 def commit(name: str, system: str, folders: dict[str, Path], command: str, settings: list[str]) -> None:

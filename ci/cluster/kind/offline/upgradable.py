@@ -1,0 +1,63 @@
+"""Build the node images of an upgrade, for two Kubernetes minor versions. Both hold CloudNativePG and CoreDNS."""
+
+import tarfile
+import tempfile
+from pathlib import Path
+
+from ci.cluster.kind import docker
+from ci.cluster.kind.offline import images
+from ci.cluster.settings import BIN, pins
+from ci.image import oci
+from ci.image.debian import HOST
+
+CURRENT = f"localhost/kind-node:{pins()['K8S_VERSION']}"
+PREVIOUS = f"localhost/kind-node:{pins()['K8S_PREVIOUS_VERSION']}"
+OPERATOR = f"localhost/cloudnative-pg:{pins()['CNPG_VERSION']}"
+COREDNS = f"localhost/coredns:{pins()['COREDNS_VERSION']}"
+POSTGRES_MAJOR = 15
+POSTGRES = f"localhost/postgresql:{POSTGRES_MAJOR}"
+"""CloudNativePG reads the version from the tag."""
+POSTGRES_USER = 26
+
+
+def provide() -> None:
+    """Build both images from the offline node image, once per Docker daemon."""
+    if docker.shows("docker", "images", "--quiet", PREVIOUS):
+        return
+    with tempfile.TemporaryDirectory(dir=images.FETCHED) as name:
+        scratch = Path(name)
+        # During the upgrade, nodes of either version run kube-proxy of the other.
+        for reference, program, path in images.kubernetes_programs(BIN / "previous", pins()["K8S_PREVIOUS_VERSION"]):
+            images.archive(scratch, reference, program if program == "etcd" else f"previous/{program}", path)
+        images.archive(scratch, COREDNS, "coredns", "coredns")
+        operator(scratch)
+        postgres(scratch)
+        folders = {"bin": BIN, "images": scratch, "fetched": images.FETCHED, "here": Path(__file__).parent}
+        derive(CURRENT, images.NODE, folders, "add_programs")
+        derive(PREVIOUS, CURRENT, folders, "downgrade")
+
+
+def operator(folder: Path) -> None:
+    with tarfile.open(folder / "layer", "w") as layer:
+        for path in ("manager", f"operator/manager_{HOST}"):
+            layer.addfile(images.link(path, "cnpg-manager"))
+    oci.write(folder / "operator.tar", OPERATOR, [oci.Layer.of(folder / "layer")], {"Entrypoint": ["/manager"]})
+
+
+def postgres(folder: Path) -> None:
+    """Write an image of links to Debian's PostgreSQL in the node's /programs, with the user of CloudNativePG."""
+    with tarfile.open(folder / "layer", "w") as layer:
+        for path in ("bin", "lib", "lib64", "usr"):
+            layer.addfile(images.link(path, f"postgres/{path}"))
+    account = f"postgres:x:{POSTGRES_USER}:{POSTGRES_USER}::/var/lib/postgresql:/bin/sh\n"
+    users = oci.layer_of_files({"etc/passwd": account.encode()}, folder / "users")
+    config = {"Env": [f"{oci.PATH}:/usr/lib/postgresql/{POSTGRES_MAJOR}/bin"], "User": str(POSTGRES_USER)}
+    oci.write(folder / "postgres.tar", POSTGRES, [oci.Layer.of(folder / "layer"), users], config)
+
+
+def derive(name: str, base: str, folders: dict[str, Path], step: str) -> None:
+    """Build a node image by running a step of upgradable.sh in another one."""
+    volumes = (f"--volume={folder}:/from/{inside}:ro" for inside, folder in folders.items())
+    docker.shows("docker", "run", "--name", step, "--entrypoint=/from/here/upgradable.sh", *volumes, base, step)
+    docker.shows("docker", "commit", *(f"--change={each}" for each in [*images.NODE_SETTINGS, "CMD []"]), step, name)
+    docker.shows("docker", "rm", step)

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Runs one of these steps in a container of a node image. The folders in /from are those of node.sh, and fetched: see fetch.sh.
+set -euo pipefail
+cd /from
+
+add_programs() {
+  mkdir /programs/{previous,postgres}
+  install bin/previous/kube-* /programs/previous/
+  install bin/{cnpg-manager,coredns} /programs/
+  tar --extract --file fetched/postgres.tar --directory /programs/postgres ./{bin,lib,usr} --wildcards './lib64*'
+  mkdir /var/lib/local-volume # /var is the node's own disk, and goes with it
+  containerd > /dev/null 2>&1 &
+  timeout 120 sh -c 'until ctr version; do sleep 0.5; done' > /dev/null 2>&1
+  for archive in images/*.tar; do ctr --namespace k8s.io images import --no-unpack "$archive"; done
+  kill $!; wait
+}
+downgrade() {
+  install bin/previous/{kubeadm,kubelet} /usr/bin/
+  kubeadm version -o short > /kind/version
+}
+"$1"
