@@ -95,6 +95,7 @@ class Steps:
 def steps(management: Management, tmp_path: Path) -> Iterator[Steps]:
     namespace = f"storage-{secrets.token_hex(3)}"
     config = _site(namespace, {}, TALOS, True, False) | {"storage": [{"kind": "cloudnativepg", "disks": "wiped"}]}
+    config["image"] = dict(zip(("name", "tag"), management.image.rsplit(":", 1), strict=True))
     (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))
     _apply_namespace(management, namespace, {})
     try:

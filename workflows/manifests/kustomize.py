@@ -10,6 +10,7 @@ from typing import Any
 from workflows.manifests import talosctl
 from workflows.manifests.metadata import Manifest
 from workflows.site import Image, Site
+from workflows.site.storage import entries_of
 from workflows.yamls.reading import documents
 
 CONFIGURATION = "capi-rollout-kustomizeconfig.yaml"
@@ -28,10 +29,11 @@ TRANSFORMERS: Manifest = {
 
 def transformers(site: Site) -> Manifest:
     """Return the kustomize configuration that lets `images:` rewrite the WorkflowTemplate's images, including the
-    talosctl sidecar if one is configured.
+    talosctl sidecar and the storage steps if they are configured. Kustomize finds init containers by itself.
     """
-    sidecar = TRANSFORMERS["images"][0] | {"path": "spec/templates[]/sidecars[]/image"}
-    return {"images": [*TRANSFORMERS["images"], *([sidecar] if talosctl.image(site) else [])]}
+    used = {"sidecars[]": talosctl.image(site), "container": any(entries_of(site, each) for each in site.clusters)}
+    more = (TRANSFORMERS["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in used if used[key])
+    return {"images": [*TRANSFORMERS["images"], *more]}
 
 
 def kustomization(*resources: str, **more: object) -> Manifest:
