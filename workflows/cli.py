@@ -6,6 +6,8 @@ from typing import Annotated
 import typer
 
 from guards import __version__
+from workflows.connect.command import EXAMPLES as CONNECT_EXAMPLES
+from workflows.connect.command import connect
 from workflows.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
 from workflows.doctor.command import doctor
 from workflows.exporter.command import EXAMPLES as EXPORT_EXAMPLES
@@ -57,6 +59,7 @@ def _version(asked: bool) -> None:
 examples:
   capi-rollout rehearse healthy   simulate a rollout; needs no cluster
   capi-rollout init               create rollout.yaml
+  capi-rollout connect            give runs access to the workload cluster
   capi-rollout export             generate overlay/ from rollout.yaml
   capi-rollout verify .           validate your manifests offline
   capi-rollout doctor             check the installation
@@ -75,6 +78,7 @@ def main(
 
 
 app.command(short_help="Create the config file, rollout.yaml.", epilog=f"{INIT_EXAMPLES}\n\n{CODES}")(init)
+app.command(short_help="Give runs access to a workload cluster.", epilog=f"{CONNECT_EXAMPLES}\n\n{CODES}")(connect)
 
 
 app.command(short_help="Generate manifests from rollout.yaml.", epilog=f"{EXPORT_EXAMPLES}\n\n{CODES}")(export)

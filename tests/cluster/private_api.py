@@ -43,6 +43,16 @@ def private_api(folder: Path) -> Iterator[Path]:
         yield kubeconfig
 
 
+@contextmanager
+def issuing_tokens(kubeconfig: Path) -> Iterator[None]:
+    """Run kube-controller-manager for a private API server, with only the controller that fills in token Secrets."""
+    pki = kubeconfig.parent / "pki"
+    flags = f"""--kubeconfig={kubeconfig} --secure-port=0 --leader-elect=false --root-ca-file={pki}/ca.crt
+        --controllers=serviceaccount-token-controller --service-account-private-key-file={pki}/sa.key"""
+    with _running("kube-controller-manager", flags, kubeconfig.parent):
+        yield
+
+
 def _free_ports(count: int) -> list[int]:
     with ExitStack() as stack:
         return [stack.enter_context(socket.create_server((LOOPBACK, 0))).getsockname()[1] for _ in range(count)]

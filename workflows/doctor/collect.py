@@ -1,6 +1,6 @@
 """Collection of the cluster data that the `doctor` checks need. One failed query does not affect the others."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from typing import TypeVar
@@ -22,13 +22,16 @@ from guards.kube.api.client import Client
 from guards.kube.api.permissions import missing_permissions
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Invalid, KubeError, Malformed
-from guards.kube.fields import text
+from guards.kube.fields import items, text
 from guards.kube.permits import enforcement, with_status
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
+from guards.storage.volumes import CLAIM
+from workflows.doctor import access
 from workflows.doctor.controllers import IMAGE, config_map_of, container_of
 from workflows.doctor.facts import Facts
+from workflows.doctor.hook_needs import Need, needs_of
 from workflows.doctor.kinds import (
     BINDING,
     CLUSTER_TEMPLATE,
@@ -44,6 +47,7 @@ from workflows.doctor.kinds import (
     SECRET,
     SENSOR,
     SERVICE_ACCOUNT,
+    STORAGE_CLASS,
 )
 from workflows.live.checks import try_checks
 from workflows.live.mode import Liveness, Proof, prove
@@ -55,8 +59,10 @@ from workflows.sensor import NAME as TRIGGER
 from workflows.sensor import names
 from workflows.site import Site, strict
 from workflows.site.checks import checks_of
+from workflows.site.storage_expansion import StorageHook
 
 T = TypeVar("T")
+Place = tuple[Kind, str, str]
 
 
 def look(client: Client, site: Site) -> Facts:
@@ -73,19 +79,25 @@ def look(client: Client, site: Site) -> Facts:
         (kind, namespace): _answer(partial(client.list, kind, namespace, labels, dict))
         for kind, namespace, labels in (*_many(site), *_control_planes(site, clusters.values()))
     }
+
+    def fetched(places: Iterable[Place]) -> dict[Place, Object | KubeError]:
+        return {place: _answer(partial(client.get, *place)) for place in dict.fromkeys(places)}
+
+    single = clusters | fetched((*_single(site), *_controller_config_maps(many[DEPLOYMENT, EVERYWHERE])))
+    needs = [need for _, need in hook_needs(site, single)]
+    single |= fetched((need.kind, site.argo.namespace, need.name) for need in needs)
+    if any(need.kind is CLAIM for need in needs):
+        many[STORAGE_CLASS, EVERYWHERE] = _answer(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
     return Facts(
         site=site,
         now=client.now(),
         context=client.connection.context,
         overruled=client.connection.overruled,
         served={kind: _answer(partial(client.served_version, kind)) for kind in _served(site)},
-        single=clusters
-        | {
-            (kind, namespace, name): _answer(partial(client.get, kind, namespace, name))
-            for kind, namespace, name in (*_single(site), *_controller_config_maps(many[DEPLOYMENT, EVERYWHERE]))
-        },
+        single=single,
         many=many,
         denied={account: _answer(partial(_denied, client, site, account)) for account in accounts(site)},
+        access=access.review(client, site),
         health_checks=try_checks(
             client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
         ),
@@ -222,6 +234,21 @@ def references(site: Site) -> dict[tuple[Kind, str, str, str], str]:
         for hook in site.hooks_in(phase)
         if (ref := hook.template_ref)
     }
+
+
+def hook_needs(site: Site, single: Mapping[Place, Object | KubeError]) -> Iterator[tuple[str, Need]]:
+    """Yield each hook's name with a claim or Secret that it needs.
+
+    They come from the applied templates, because `doctor` runs no hook code. Another check reports a missing template.
+    """
+    ours = WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE
+    hooks = ((phase, hook) for phase in Phase for hook in site.hooks_in(phase) if not isinstance(hook, StorageHook))
+    places = {(*ours, phase.template_of(hook.name)): hook.name for phase, hook in hooks} | references(site)
+    for (kind, namespace, name, template), hook in places.items():
+        if not isinstance(found := single[kind, namespace, name], KubeError):
+            with suppress(Malformed):
+                for each in (each for each in items(found, "spec", "templates") if text(each, "name") == template):
+                    yield from ((hook, need) for need in needs_of(each))
 
 
 def accounts(site: Site) -> tuple[str, ...]:

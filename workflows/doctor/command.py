@@ -16,7 +16,7 @@ examples:
   capi-rollout doctor -o json | jq '.checks[] | select(.result != "good")'
 
 Exits with code 3 if a check fails (✖). A warning (⚠) is not a pass, but does not change the exit code. Stores nothing:
-the gate is probed with a dry run. Reads the Secrets of remediation, notifications and checks, to validate them."""
+the gate is probed with a dry run. Reads the Secrets that runs and hooks use, to validate them."""
 WIDEST = 120
 """Maximum output width in columns. Longer lines are hard to read."""
 

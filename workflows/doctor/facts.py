@@ -11,6 +11,7 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import text
 from guards.kube.ports import Object
+from workflows.doctor.access import Access
 from workflows.doctor.kinds import CONFIG_MAP
 from workflows.live.checks import Tried
 from workflows.live.mode import Proof
@@ -52,6 +53,7 @@ class Facts:
         """The control-plane adapters of the configured providers."""
         return tuple(dict.fromkeys(filter(None, map(self.site.adapter_of, self.site.clusters))))
 
+    access: tuple[Access, ...] = ()
     health_checks: tuple[Tried, ...] = ()
     protections: Mapping[tuple[str, str], Proof | KubeError] = field(default_factory=dict)
     """The result of a dry-run test of the pool deletion protection for each Cluster with `protect: true`, keyed by

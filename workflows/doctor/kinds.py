@@ -12,6 +12,7 @@ SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
 SECRET = Kind("Secret", "", "secrets", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
+STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 EVENT_BUS = Kind("EventBus", ARGO, "eventbus", ("v1alpha1",))
 CRON_WORKFLOW = Kind("CronWorkflow", ARGO, "cronworkflows", ("v1alpha1",))
 CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO, "clusterworkflowtemplates", ("v1alpha1",))
@@ -37,4 +38,5 @@ __all__ = [
     "SECRET",
     "SENSOR",
     "SERVICE_ACCOUNT",
+    "STORAGE_CLASS",
 ]

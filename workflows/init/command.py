@@ -66,10 +66,10 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 ) -> None:
     """Create rollout.yaml from the management cluster, and print the edits that its manifests need.
 
-    Only --install-crd changes the cluster.
+    Looks for storage in each workload cluster, with Cluster API's kubeconfig. Only --install-crd changes a cluster.
     """
     from workflows.doctor.checks import sync_period
-    from workflows.init import found, register, text
+    from workflows.init import found, register, storage, text
 
     if machines is not None and install_crd:
         raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
@@ -83,7 +83,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     else:
         with management_cluster(kubeconfig, context, OFFLINE) as client:
             controllers = found.deployments(client)
-            chosen = _select(list(found.clusters(client, controllers)), cluster)
+            chosen = storage.with_storage(client, _select(list(found.clusters(client, controllers)), cluster))
             runs = found.runs(client, controllers, namespace)
             bundle = install_crd or register.is_established(client)
             then = (lambda: register.install(client)) if install_crd else None
@@ -94,7 +94,9 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         say(note)
     apply = f" && kubectl apply -k {shlex.quote(str(site.parent / 'overlay/install'))}" if bundle else ""
     names = ", ".join(each.name for each in chosen)
-    say(f"{site}: {names}. Next: capi-rollout export --site {shlex.quote(str(site))}{apply}")
+    file = f"--site {shlex.quote(str(site))}"
+    connects = "".join(f"capi-rollout connect {file} --cluster {each} && " for each in chosen if each.enforce)
+    say(f"{site}: {names}. Next: {connects}capi-rollout export {file}{apply}")
 
 
 def _image(given: str | None) -> "Image":

@@ -14,6 +14,7 @@ from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
 from guards.kube.fields import label, text
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.storage import Entry
 from workflows.doctor.checks import providers
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
 from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVENT_BUS, EVERYWHERE, NAMESPACE, POLICY
@@ -48,6 +49,8 @@ class Cluster:
 
     Ignored if it does not use Talos.
     """
+    storage: tuple[Entry, ...] = ()
+    """The storage systems that were detected in the workload cluster."""
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"

@@ -7,6 +7,7 @@ from datetime import timedelta
 from guards.kube.capi.control_planes import registry
 from guards.probes.hosts import READERS
 from guards.shared.durations import format_duration
+from workflows.connect.detect import proposal
 from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
 from workflows.site import Image
@@ -31,6 +32,7 @@ protect: {protect:<19} # reject deleting a Cluster or a pool, and limit scale-do
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist
+  localVolumes: true         # no machine has a node-local volume that `storage` does not cover; needs `connect`
 {hosts}\
 {talosctl}\
   # images: true             # the installer or OS image exists; the pods must reach it
@@ -94,4 +96,7 @@ def _cluster(cluster: Cluster) -> str:
         f"machines: {kind.name}, templates: {kind.name}Template}}"
         for kind in cluster.machines
     ]
+    if cluster.storage:
+        lines += ["    # storage:               # detected; choose disks and uncomment: docs/storage.md"]
+        lines += [f"    #   {proposal(entry)}" for entry in cluster.storage]
     return "\n".join(lines) + "\n"

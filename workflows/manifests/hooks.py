@@ -7,6 +7,7 @@ from guards.shared.durations import format_duration
 from guards.shared.hooks import CALL, VALUES, Phase
 from guards.shared.stages import REFERENCED
 from workflows.manifests import storage
+from workflows.manifests.hook_access import with_kubeconfig
 from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
 from workflows.manifests.key_order import names_first
@@ -142,7 +143,7 @@ def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Ma
         retry = _retry(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
         return name | _with_policy(hook, storage.template(site, phase, hook, ENCODED) | {"retryStrategy": retry})
     if hook.container:
-        return name | _with_policy(hook, _container(hook))
+        return name | _with_policy(hook, with_kubeconfig(phase, hook, _container(hook)))
     if loader is None:
         return name | (_reference(phase, hook) if hook.template_ref else {})
     try:
@@ -151,7 +152,7 @@ def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Ma
             return name | _reference(phase, hook)
         template, required = _python(hook, loader)
         _require_supplied(site, phase, hook, required)
-        return _with_policy(hook, template) | name
+        return _with_policy(hook, with_kubeconfig(phase, hook, template)) | name
     except Unusable as error:
         where = f" ({hook.python})" if isinstance(hook.python, str) else ""
         raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error

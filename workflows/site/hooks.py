@@ -14,6 +14,7 @@ from guards.shared.durations import parse_duration
 from guards.shared.hooks import VALUES, Phase
 from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Duration, Name, Part
 from workflows.site.pods import ObjectName
+from workflows.site.workload_rules import WorkloadRule
 from workflows.yamls.hints import did_you_mean
 
 HOOK_ACCOUNT = "capi-rollout-hook"
@@ -144,6 +145,8 @@ class Hook(Part):
 
     The default, `capi-rollout-hook`, may only report results to Argo.
     """
+    workload_rules: tuple[WorkloadRule, ...] = Field(default=(), strict=False)
+    """What the hook may do in the workload cluster. It gets `$KUBECONFIG` for an account that `connect` creates."""
     timeout: Annotated[Duration, AfterValidator(_usable_timeout)] = "10m"
     """Time limit for each attempt of the hook.
 
@@ -160,6 +163,10 @@ class Hook(Part):
             raise ValueError("inputs is only for a templateRef; other hooks get their values without it")
         if self.template_ref and self.service_account_name:
             raise ValueError("serviceAccountName cannot apply to a templateRef; set it in the referenced template")
+        if self.template_ref and self.workload_rules:
+            raise ValueError("workloadRules cannot apply to a templateRef; mount a kubeconfig in that template")
+        if self.workload_rules and self.container and any(each.name == "KUBECONFIG" for each in self.container.env):
+            raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
         return self
 
     @property

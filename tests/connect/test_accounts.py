@@ -1,0 +1,116 @@
+"""Tests of which accounts and rights a config file needs, and of which rights amount to admin."""
+
+from typing import Any
+
+import pytest
+
+from guards.shared.workload_access import Grant
+from tests.connect.sites import EXEC, SCALE, check, cluster, hook, site
+from workflows.connect.accounts import READER, accounts_of, described
+from workflows.connect.admin import why_admin
+from workflows.connect.objects import admin_warnings
+
+LEASES = "list leases.coordination.k8s.io in kube-node-lease"
+
+
+def rights(**keys: Any) -> dict[str, list[str]]:
+    found = site(**keys)
+    return {each.name: list(map(described, each.grants)) for each in accounts_of(found, found.clusters[0])}
+
+
+def test_a_check_gets_only_the_request_that_it_makes() -> None:
+    restores = check("Restore", apiVersion="velero.io/v1", namespace="velero", allowEmpty=True)
+    assert rights(checks=[check("Node"), check("ConfigMap", "state", namespace="shop"), restores]) == {
+        READER: [
+            LEASES,
+            "list nodes in the whole cluster",
+            "get configmaps named state in shop",
+            "list restores.velero.io in velero",
+            "get namespaces named velero in velero",
+        ]
+    }
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"checks": [check("Node", secret="mine"), check("Pod", cluster="management")]},
+        {"checks": [{"name": "up", "prometheus": {"url": "https://example.org", "query": "up"}}]},
+        {"preconditions": {"disruptionBudgets": {"secret": "mine"}}},
+        {"clusters": [cluster(), cluster("lab", checks=[check("Node")], hooks={"afterMachine": [hook(EXEC)]})]},
+        {"hooks": {"afterMachine": [hook()]}},
+        {
+            "clusters": [cluster(enforce=False), cluster("lab")],
+            "preconditions": {"localVolumes": True},
+            "storage": [{"kind": "rook", "disks": "wiped"}],
+            "hooks": {"afterMachine": [hook(EXEC)]},
+        },
+    ],
+    ids=["own secret", "prometheus", "own budget secret", "other cluster", "hook without rules", "watch mode"],
+)
+def test_what_does_not_use_this_clusters_accounts_adds_no_right(keys: dict[str, Any]) -> None:
+    assert rights(**keys) == {READER: [LEASES]}
+
+
+def test_preconditions_get_their_reads() -> None:
+    budgets = rights(preconditions={"disruptionBudgets": {"secret": "capi-rollout-kubeconfigs"}})[READER]
+    assert "list poddisruptionbudgets.policy in the whole cluster" in budgets
+    assert "persistentvolumes" in rights(preconditions={"localVolumes": True})[READER][-1]
+
+
+def test_hooks_of_one_name_get_an_account_for_each_phase_also_in_a_pool() -> None:
+    pools = [{"name": "storage", "hooks": {"afterMachine": [hook(EXEC)]}}]
+    assert rights(hooks={"beforeMachine": [hook(SCALE)]}, clusters=[cluster(workers=pools)]) == {
+        READER: [LEASES],
+        "capi-rollout-hook-before-machine-drain": ["get, patch deployments/scale.apps in shop"],
+        "capi-rollout-hook-after-machine-drain": ["create pods/exec in shop"],
+    }
+
+
+@pytest.mark.parametrize("disks", ["wiped", "kept"])
+@pytest.mark.parametrize("kind", ["rook", "longhorn", "cloudnativepg"])
+def test_reading_and_changing_a_storage_system_are_separate_accounts(kind: str, disks: str) -> None:
+    found = site(storage=[{"kind": kind, "disks": disks}])
+    reader, *changers = accounts_of(found, found.clusters[0])
+    assert {verb for grant in reader.grants for verb in grant.verbs} == {"get", "list"}
+    assert Grant("", ("nodes",), ("get",)) in reader.grants
+    assert list(admin_warnings([reader], {})) == []
+    assert [each.secret for each in changers] in ([f"capi-rollout-storage-{kind}"], [] if disks == "kept" else None)
+
+
+def test_entries_of_one_kind_share_an_account() -> None:
+    entries = [{"kind": "rook", "disks": "wiped", "namespace": name} for name in ("fast", "slow")]
+    assert {each.split()[-1] for each in rights(storage=entries)["capi-rollout-storage-rook"]} == {"fast", "slow"}
+
+
+def grant(text: str) -> Grant:
+    verb, resource, *namespace = text.split()
+    group, _, resource = resource.partition(":")
+    return Grant(group, ("harmless", resource), ("watch", verb), *namespace)
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        *("create :pods shop", "patch :pods", "update :pods/ephemeralcontainers", "patch apps:deployments shop"),
+        *("create batch:cronjobs", "get :pods/exec shop", "get :nodes/proxy", "create :persistentvolumes"),
+        *("create rbac.authorization.k8s.io:rolebindings shop", "patch :configmaps", "patch :configmaps kube-system"),
+        *("delete admissionregistration.k8s.io:validatingwebhookconfigurations", "patch :namespaces"),
+        *("update certificates.k8s.io:certificatesigningrequests/approval", "approve certificates.k8s.io:signers"),
+        *("patch kustomize.toolkit.fluxcd.io:kustomizations", "patch cluster.x-k8s.io:machines"),
+    ],
+)
+def test_rule_amounts_to_admin(rule: str) -> None:
+    assert why_admin(grant(rule))
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        *("list :pods", "delete :pods shop", "create :pods/eviction", "get :pods/log", "patch :nodes"),
+        *("patch apps:deployments/scale", "patch :configmaps shop", "list rbac.authorization.k8s.io:roles"),
+        "patch longhorn.io:pods",
+    ],
+)
+def test_rule_does_not_amount_to_admin(rule: str) -> None:
+    assert why_admin(grant(rule)) == ""

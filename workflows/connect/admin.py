@@ -1,0 +1,47 @@
+"""Which RBAC rules let their holder take over a cluster."""
+
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+
+from guards.shared.workload_access import Grant
+
+_READS = frozenset({"get", "list", "watch"})
+_REMOVES = frozenset({"delete", "deletecollection"})
+
+_BY_ANY_VERB = {  # a WebSocket needs only `get`
+    "it can use the credentials and the network of those pods": "/pods/exec /pods/attach /pods/portforward /pods/proxy",
+    "it can run commands in every pod of those Nodes": "/nodes/proxy",
+    "it can reach those Services, whatever the network policies say": "/services/proxy",
+}
+_BY_ANY_WRITE = {
+    "it can change who may do what": "rbac.authorization.k8s.io/*",
+    "it can switch off admission control, or read and change other requests": "admissionregistration.k8s.io/*",
+}
+_BY_CREATE_OR_UPDATE = {
+    "it can run any code, with any ServiceAccount and Secret of the namespace": (
+        "/pods /pods/ephemeralcontainers /replicationcontrollers apps/deployments apps/replicasets apps/statefulsets "
+        "apps/daemonsets apps/controllerrevisions batch/jobs batch/cronjobs"
+    ),
+    "it can obtain a client certificate for another user": "certificates.k8s.io/*",
+    "it can redirect API requests to its own server": "apiregistration.k8s.io/* apiextensions.k8s.io/*",
+    "it can expose a Node's files to a pod": "/persistentvolumes",
+    "it can lift Pod Security admission": "/namespaces /namespaces/*",
+    "it can make a privileged controller act for it": "argoproj.io/* *.fluxcd.io/* *cluster.x-k8s.io/* talos.dev/*",
+}
+"""The tables map a reason to patterns of the form GROUP/RESOURCE."""
+
+
+def why_admin(grant: Grant) -> str:
+    """Return why a rule amounts to admin, or "" if no reason is known."""
+    return grant.amounts_to_admin or "; ".join(_reasons(grant))
+
+
+def _reasons(grant: Grant) -> Iterator[str]:
+    writes = set(grant.verbs) - _READS
+    changes = writes - _REMOVES
+    tables = _BY_ANY_VERB | (_BY_ANY_WRITE if writes else {}) | (_BY_CREATE_OR_UPDATE if changes else {})
+    if changes and grant.namespace in ("", "kube-system"):
+        tables["it can reconfigure the cluster's own components"] = "/configmaps"
+    for reason, patterns in tables.items():
+        if any(fnmatchcase(f"{grant.group}/{each}", one) for each in grant.resources for one in patterns.split()):
+            yield reason

@@ -1,0 +1,120 @@
+"""The `connect` command."""
+
+import re
+import sys
+from functools import partial
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from guards.exits import Exit
+from workflows.pause.command import Yes
+from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
+from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, SiteFile, load_site, management_cluster
+from workflows.terminal.target import resolve
+
+if TYPE_CHECKING:
+    from workflows.connect.accounts import Account
+
+EXAMPLES = """\b
+examples:
+  capi-rollout connect
+  capi-rollout connect --cluster lab --workload-context admin@lab
+  capi-rollout connect --print > access.yaml   for GitOps; once it is applied:
+  capi-rollout connect --store-only
+  capi-rollout connect --undo"""
+
+
+@reported
+def connect(  # noqa: PLR0913 - a parameter is a flag
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    namespace: Namespace = None,
+    site: SiteFile = None,
+    cluster: Annotated[
+        str | None,
+        typer.Option(metavar="[NAMESPACE/]NAME", help="The Cluster. [default: the only cluster in the config file]"),
+    ] = None,
+    cluster_namespace: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Namespace of the Cluster. [default: from the config file]")
+    ] = None,
+    workload_kubeconfig: Annotated[
+        str | None,
+        typer.Option(metavar="FILE", help="Your kubeconfig of the workload cluster. [default: Cluster API's Secret]"),
+    ] = None,
+    workload_context: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Your kubeconfig context of the workload cluster.")
+    ] = None,
+    server: Annotated[
+        str | None,
+        typer.Option(
+            metavar="URL",
+            help="Its API server, as pods reach it. [default: the last --server, else its controlPlaneEndpoint]",
+        ),
+    ] = None,
+    print_only: Annotated[
+        bool, typer.Option("--print", help="Print the workload cluster's objects; contact no cluster.")
+    ] = False,
+    store_only: Annotated[
+        bool, typer.Option("--store-only", help="Change only the stored kubeconfigs, not the workload cluster.")
+    ] = False,
+    undo: Annotated[bool, typer.Option("--undo", help="Remove the accounts and their kubeconfigs.")] = False,
+    yes: Yes = False,
+    output: OutputOption = Output.TABLE,
+) -> None:
+    """Create the workload cluster's ServiceAccounts with the least rights that rollout.yaml needs, and store their
+    kubeconfigs for the runs.
+
+    Repeat it when you change checks, storage, preconditions or hooks: it also removes what is no longer needed. Asks
+    before it grants a right that amounts to admin, or replaces a kubeconfig that it did not write.
+    """
+    from workflows.connect.request import Request
+
+    if print_only and (undo or store_only):
+        raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
+    if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
+        raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
+    of, given = load_site(site or SITE), {"clusterName": cluster, "clusterNamespace": cluster_namespace}
+    request = Request.of(of, resolve(of, namespace, {key: each for key, each in given.items() if each}), undo=undo)
+    if print_only:
+        _print(request.accounts, output)
+        return
+    access = workload_kubeconfig or (kubeconfig if workload_context else None), workload_context
+    with management_cluster(kubeconfig, context) as client:
+        result = request.run(client, access, server, store_only=store_only, agree=partial(_agree, yes=yes), tell=say)
+    names = "\n".join(account.name for account in request.accounts)
+    emit(result, output, table="\n".join(_lines(result)), name=names)
+
+
+def _agree(warnings: list[str], *, yes: bool) -> None:
+    for each in warnings:
+        say(f"warning: {each}")
+    if yes:
+        return
+    if not _is_interactive():
+        raise Problem(Exit.USAGE, "cannot ask for confirmation: stdin is not a terminal. Next: rerun with --yes")
+    if not typer.confirm("Continue?", err=True):
+        raise Problem(Exit.REFUSED, "nothing was changed")
+
+
+def _is_interactive() -> bool:
+    return bool(sys.stdin and sys.stdin.isatty())
+
+
+def _print(accounts: tuple["Account", ...], output: Output) -> None:
+    from workflows.connect import objects
+    from workflows.yamls import plain as yamls
+
+    for each in objects.admin_warnings(accounts, {}):
+        say(f"warning: {each}")
+    found = objects.objects_of(accounts)
+    names = "\n".join(objects.named(objects.place(each)) for each in found)
+    listed = {"apiVersion": "v1", "kind": "List", "items": found}
+    emit(listed, output, table=yamls.dump_all(found).rstrip("\n"), name=names, verbatim=True)
+    say("Next: apply this to the workload cluster, then run the same command with --store-only instead of --print")
+
+
+def _lines(result: dict[str, Any]) -> list[str]:
+    lines = [line for each in result["accounts"] for line in (each["name"], *(f"  {one}" for one in each["rights"]))]
+    state = f"connected at {result['server']}" if result["connected"] else "not connected"
+    return [*lines, f"{result['cluster']} is {state}{'' if result['changes'] else '; nothing was changed'}"]

@@ -1,0 +1,99 @@
+"""Look for storage systems and node-local volumes that the config file does not cover, and propose their entries."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from guards.kube.access import Kind
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError, NotServed
+from guards.kube.fields import flag, text
+from guards.kube.ports import Object
+from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
+from guards.storage.copies import copies_of
+from guards.storage.profile import profile_of
+from guards.storage.volumes import local_volumes
+
+SIGNS = {
+    StorageKind.ROOK: Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",)),
+    StorageKind.LONGHORN: Kind("Node", "longhorn.io", "nodes", ("v1beta2",)),
+    StorageKind.CLOUDNATIVEPG: Kind("Cluster", "postgresql.cnpg.io", "clusters", ("v1",)),
+}
+"""The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
+CHOICE = (
+    "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
+)
+SHOWN = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Detected:
+    systems: tuple[Entry, ...] = ()
+    """The systems without an entry. Their `disks` means nothing: only the user knows it."""
+    claims: tuple[str, ...] = ()
+    """The claims with a node-local volume that no system looks after."""
+    unread: tuple[str, ...] = ()
+    """Why the result may be incomplete."""
+
+    def notes(self, *, held: bool) -> Iterator[str]:
+        """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""
+        for each in self.systems:
+            tested = f" ({tested.rstrip('.')})" if (tested := profile_of(each).tested) else ""
+            yield (
+                f"{each.kind} is in use, but has no `storage` entry{tested}. Next: add this one to the cluster, choose "
+                f"{CHOICE}, and run `connect`\n  {proposal(each)}"
+            )
+        if self.claims:
+            more = f" and {len(self.claims) - SHOWN} more" if len(self.claims) > SHOWN else ""
+            effect = (
+                "Runs hold their machines until you move the data or waive each claim"
+                if held
+                else "A replacement may erase them. Next: set preconditions.localVolumes: true"
+            )
+            yield f"these claims have node-local volumes: {', '.join(self.claims[:SHOWN])}{more}. {effect}"
+        yield from (f"its storage could not be detected: {each}" for each in self.unread)
+
+
+def proposal(entry: Entry) -> str:
+    """Return the line for `storage`. It is invalid until the user chooses `disks`."""
+    namespace = "" if entry.namespace == NAMESPACES[entry.kind] else f', namespace: "{entry.namespace}"'
+    return f"- {{kind: {entry.kind}{namespace}, disks: {'|'.join(Disks)}}}"
+
+
+def detect(client: Client, configured: Collection[Entry] = ()) -> Detected:
+    """Read a workload cluster. A failed request only makes the result incomplete."""
+    proposed: list[Entry] = []
+    claims: set[str] = set()
+    unread = []
+    for kind in SIGNS:
+        try:
+            proposed += _proposed(kind, _namespaces(client, kind), configured)
+        except KubeError as error:
+            unread.append(str(error))
+    try:
+        claims = {each.volume.claim for each in local_volumes(client)}
+        for entry in (*configured, *proposed) if claims else ():
+            claims -= copies_of(entry, client).covered
+    except KubeError as error:
+        unread.append(str(error))
+    return Detected(tuple(proposed), tuple(sorted(claims)), tuple(unread))
+
+
+def _proposed(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:
+    """Return the entries that a system lacks. An empty namespace stands for all."""
+    covered = {each.namespace for each in configured if each.kind is kind}
+    left = set() if "" in covered else in_use - covered
+    if left and not covered and not NAMESPACES[kind]:
+        left = {""}
+    return [Entry(kind, Disks.WIPED, each) for each in sorted(left)]
+
+
+def _namespaces(client: Client, kind: StorageKind) -> set[str]:
+    try:
+        return set(client.list(SIGNS[kind], "", "", _namespace_with_data)) - {""}
+    except NotServed:
+        return set()
+
+
+def _namespace_with_data(item: Object) -> str:
+    """Return an object's namespace, or "" for a CephCluster that only stands for a Ceph elsewhere."""
+    return "" if flag(item, "spec", "external", "enable") else text(item, "metadata", "namespace")

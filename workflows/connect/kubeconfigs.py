@@ -1,0 +1,104 @@
+"""The accounts' kubeconfigs, and the writes that store them in the Secrets that all clusters share. No I/O."""
+
+import base64
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from guards.kube.fields import items, mapping
+from guards.kube.ports import Object
+from guards.shared.naming import MARK, talosconfig_key
+from guards.shared.workload_access import KUBECONFIGS, connected_key
+from workflows.connect.objects import CONNECT, MANAGED_BY, Write, is_ours, labelled
+from workflows.manifests.metadata import manifest, metadata
+from workflows.yamls import plain as yamls
+
+STORE = f"{MARK}kubeconfigs"
+"""The label of each Secret that `connect` has stored a kubeconfig in."""
+_FIRST_LINE = b"# Written by capi-rollout connect.\n"
+
+
+@dataclass(frozen=True, slots=True)
+class Credential:
+    account: str
+    authority: str
+    """The cluster's CA certificates, as base64 of PEM."""
+    token: str = field(repr=False)
+
+    def kubeconfig(self, cluster: str, server: str) -> bytes:
+        document = {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "clusters": [
+                {"name": cluster, "cluster": {"server": server, "certificate-authority-data": self.authority}}
+            ],
+            "users": [{"name": self.account, "user": {"token": self.token}}],
+            "contexts": [{"name": cluster, "context": {"cluster": cluster, "user": self.account}}],
+            "current-context": cluster,
+        }
+        return _FIRST_LINE + yamls.dump(document).encode()
+
+
+@dataclass(frozen=True, slots=True)
+class Store:
+    """The Secrets in `argo.namespace`, by name, as they concern one Cluster."""
+
+    home: str
+    namespace: str
+    cluster: str
+    secrets: Mapping[str, Object] = field(repr=False)
+
+    @property
+    def key(self) -> str:
+        return talosconfig_key(self.namespace, self.cluster)
+
+    @property
+    def is_connected(self) -> bool:
+        return connected_key(self.namespace, self.cluster) in self._data(KUBECONFIGS)
+
+    def kubeconfig(self, secret: str) -> bytes:
+        return base64.b64decode(self._data(secret).get(self.key) or "")
+
+    def server(self) -> str:
+        """Return the address that the operator last chose, or ""."""
+        mark = base64.b64decode(self._data(KUBECONFIGS).get(connected_key(self.namespace, self.cluster)) or "")
+        return mark.decode(errors="replace") if mark.startswith(b"https://") else ""
+
+    def warnings(self, wanted: Iterable[str]) -> Iterator[str]:
+        """Yield what the operator must agree to before kubeconfigs are stored in these Secrets."""
+        for name in wanted:
+            if self._holds_ours(name):
+                continue
+            if self.kubeconfig(name):
+                yield f"key {self.key} of Secret {self.home}/{name} was not written by connect, and will be replaced"
+            for owner in items(self.secrets.get(name, {}), "metadata", "ownerReferences"):
+                yield f"Secret {self.home}/{name} belongs to {owner['kind']} {owner['name']}, which may undo the change"
+
+    def writes(self, wanted: Mapping[str, bytes], server: str = "") -> Iterator[Write]:
+        """Yield the writes after which exactly the wanted Secrets hold a kubeconfig of `connect` for this Cluster.
+
+        The mark that the Cluster is connected is written together with the read-only kubeconfig. It remembers `server`,
+        the address that the operator chose.
+        """
+        mark = connected_key(self.namespace, self.cluster)
+        for name in dict.fromkeys((*wanted, *self.secrets)):
+            dropped = (mark, self.key) if self._holds_ours(name) else (mark,)
+            data = {key: value for key, value in self._data(name).items() if key not in dropped}
+            if name in wanted:
+                own = {self.key: wanted[name]} | ({mark: (server or "true").encode()} if name == KUBECONFIGS else {})
+                data |= {key: base64.b64encode(value).decode() for key, value in own.items()}
+            if data != self._data(name):
+                yield self._write(name, data)
+
+    def _write(self, name: str, data: Object) -> Write:
+        if (found := self.secrets.get(name)) is None:
+            new = manifest("v1", "Secret", metadata(name, self.home), data=data)
+            return Write("create", labelled(new, {STORE: "true", MANAGED_BY: CONNECT}))
+        if not data and is_ours(found):
+            return Write("delete", found)
+        return Write("update", labelled(found | {"data": data}, {STORE: "true"}))
+
+    def _data(self, secret: str) -> Object:
+        return mapping(self.secrets.get(secret, {}), "data")
+
+    def _holds_ours(self, secret: str) -> bool:
+        return self.kubeconfig(secret).startswith(_FIRST_LINE)

@@ -1,0 +1,84 @@
+"""One use of `connect`, from the config file to the result. Shared by the CLI and the Python API."""
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import Any
+
+from guards.exits import Exit
+from guards.kube.api.client import Client
+from workflows.connect.accounts import Account, accounts_of, described
+from workflows.connect.connection import Connector
+from workflows.connect.detect import detect
+from workflows.connect.workload import Workload
+from workflows.site import Cluster, Site
+from workflows.site.storage import entries_of
+from workflows.terminal.problem import Problem
+from workflows.terminal.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    site: Site
+    home: str
+    """The namespace of the runs."""
+    namespace: str
+    name: str
+    cluster: Cluster | None
+    """The Cluster's part of the config file. None to undo, which also works once that part is gone."""
+
+    @classmethod
+    def of(cls, site: Site, target: Target, *, undo: bool) -> "Request":
+        place = target.parameters.cluster_namespace, target.parameters.cluster_name
+        listed = next((each for each in site.clusters if (each.namespace, each.name) == place), None)
+        if listed is None and not undo:
+            cause = target.warning or f"{'/'.join(place)} is not in the config file"
+            raise Problem(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
+        return cls(site, target.namespace, *place, None if undo else listed)
+
+    @property
+    def accounts(self) -> tuple[Account, ...]:
+        return accounts_of(self.site, self.cluster) if self.cluster else ()
+
+    def run(  # noqa: PLR0913 - the flags of the command
+        self,
+        management: Client,
+        access: tuple[str | None, str | None],
+        server: str | None,
+        *,
+        store_only: bool,
+        agree: Callable[[list[str]], None],
+        tell: Callable[[str], None],
+    ) -> dict[str, Any]:
+        """Return the document of `-o json`. `access` is the operator's kubeconfig and context of the cluster."""
+        workload = Workload(management, self.namespace, self.name)
+        connector = Connector(workload, self.home, agree, tell)
+        notes: list[str] = []
+        if self.cluster is None:
+            self._undo(connector, access, store_only=store_only)
+        else:
+            with workload.opened(*access) as client:
+                server = connector.connect(client, self.accounts, server, store_only=store_only)
+                found = detect(client, entries_of(self.site, self.cluster))
+            enforced = self.site.enforces(self.cluster)
+            notes += found.notes(held=self.site.preconditions.local_volumes) if enforced else ()
+        for note in notes:
+            tell(f"{workload}: {note}")
+        accounts = [
+            {"name": each.name, "secret": each.secret, "rights": list(map(described, each.grants))}
+            for each in self.accounts
+        ]
+        state = {"cluster": str(workload), "connected": bool(accounts), "server": server if accounts else ""}
+        return state | {"accounts": accounts, "changes": connector.changes, "notes": notes}
+
+    @staticmethod
+    def _undo(connector: Connector, access: tuple[str | None, str | None], *, store_only: bool) -> None:
+        if store_only:
+            connector.undo(None)
+            return
+        with ExitStack() as stack:
+            try:
+                client = stack.enter_context(connector.workload.opened(*access))
+            except Problem as error:
+                raise Problem(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
+            connector.undo(client)

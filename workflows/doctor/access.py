@@ -1,0 +1,76 @@
+"""Review the rights of each workload cluster's accounts, with the kubeconfigs that runs use."""
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from functools import partial
+
+from guards.checks.credentials import Secrets
+from guards.checks.outcome import Unusable
+from guards.checks.session import require_read_only
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError, Unauthenticated
+from guards.shared.naming import talosconfig_key
+from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS, connected_key
+from workflows.connect.accounts import READER, Account, accounts_of
+from workflows.connect.rights import missing_rights
+from workflows.connect.workload import client_of
+from workflows.live.checks import AT_ONCE, secrets_in
+from workflows.site import Cluster, Site
+from workflows.terminal.problem import Problem
+
+
+@dataclass(frozen=True, slots=True)
+class Review:
+    account: Account
+    fault: str = ""
+    """Why runs cannot use the account."""
+    unknown: str = ""
+    """Why it could not be reviewed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    cluster: Cluster
+    connected: bool = False
+    reviews: tuple[Review, ...] = ()
+    unknown: str = ""
+    """Why the Secrets could not be read."""
+
+
+def review(client: Client, site: Site) -> tuple[Access, ...]:
+    with ThreadPoolExecutor(AT_ONCE) as threads:
+        return tuple(threads.map(partial(_access, secrets_in(client, site.argo.namespace), site), site.clusters))
+
+
+def _access(secrets: Secrets, site: Site, cluster: Cluster) -> Access:
+    key = talosconfig_key(cluster.namespace, cluster.name)
+    try:
+        connected = bool(secrets(KUBECONFIGS, connected_key(cluster.namespace, cluster.name)))
+        stored = [(each, secrets(each.secret, key)) for each in _needed(site, cluster, connected=connected)]
+    except KubeError as error:
+        return Access(cluster, unknown=str(error))
+    return Access(cluster, connected, tuple(_review(*each) for each in stored))
+
+
+def _needed(site: Site, cluster: Cluster, *, connected: bool) -> Iterator[Account]:
+    """Yield the accounts that runs use. They read no heartbeats until the cluster is connected."""
+    reader, *others = accounts_of(site, cluster)
+    if grants := tuple(each for each in reader.grants if connected or each not in HEARTBEATS):
+        yield replace(reader, grants=grants)
+    yield from others
+
+
+def _review(account: Account, kubeconfig: bytes | None) -> Review:
+    if not kubeconfig:
+        return Review(account, "is missing")
+    try:
+        with client_of(kubeconfig, account.secret) as client:
+            missing = missing_rights(client, account.grants)
+            if account.name == READER:
+                require_read_only(client, "it")
+    except (Problem, Unauthenticated, Unusable) as error:
+        return Review(account, f"is unusable: {error}")
+    except KubeError as error:
+        return Review(account, unknown=str(error))
+    return Review(account, f"may not {'; '.join(missing)}" if missing else "")

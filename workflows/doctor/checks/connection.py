@@ -1,0 +1,29 @@
+"""Check that runs have the access to each workload cluster that rollout.yaml needs."""
+
+from collections.abc import Iterator
+
+from workflows.doctor.access import Access
+from workflows.doctor.facts import Facts
+from workflows.doctor.rows import Row, bad, good, unknown
+
+
+def accounts(facts: Facts) -> Iterator[Row]:
+    rows = [row for each in facts.access for row in _rows(each, enforced=facts.site.enforces(each.cluster))]
+    yield from rows or [good("not needed: no cluster is enforced or connected")]
+
+
+def _rows(access: Access, *, enforced: bool) -> Iterator[Row]:
+    cluster = f"{access.cluster.namespace}/{access.cluster.name}"
+    connect = f"capi-rollout connect --cluster {cluster}"
+    if enforced and access.unknown:
+        yield unknown(f"{cluster}: could not be checked: {access.unknown}")
+    elif enforced and not access.connected:
+        yield unknown(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
+    for each in access.reviews:
+        subject = f"{cluster}: the account in Secret {each.account.secret}"
+        if each.fault:
+            yield bad(f"{subject} {each.fault}", connect)
+        elif each.unknown:
+            yield unknown(f"{subject} could not be reviewed from this machine: {each.unknown}")
+        else:
+            yield good(f"{subject} has the rights that it needs")

@@ -1,0 +1,52 @@
+"""Find the claims and Secrets without which a hook's pod never starts."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from guards.kube.access import Kind
+from guards.kube.fields import flag, items, mapping, text
+from guards.kube.ports import Object
+from guards.storage.volumes import CLAIM
+from workflows.doctor.kinds import SECRET
+from workflows.manifests.hook_access import VOLUME
+
+
+@dataclass(frozen=True, slots=True)
+class Need:
+    kind: Kind
+    name: str
+    key: str = ""
+
+
+def needs_of(template: Object) -> list[Need]:
+    """Return what an Argo template's pod requires, except for names that only a run can fill in."""
+    found = [*_of_volumes(template), *(need for each in _containers(template) for need in _of_environment(each))]
+    known = (Need(each.kind, each.name, "" if "{{" in each.key else each.key) for each in found)
+    return [each for each in dict.fromkeys(known) if each.name and "{{" not in each.name]
+
+
+def _containers(template: Object) -> Iterator[Object]:
+    yield from (mapping(template, kind) for kind in ("script", "container"))
+    for path in (("initContainers",), ("sidecars",), ("containerSet", "containers")):
+        yield from items(template, *path)
+
+
+def _of_volumes(template: Object) -> Iterator[Need]:
+    for volume in items(template, "volumes"):
+        if text(volume, "name") != VOLUME:  # the check `connection` covers it
+            yield Need(CLAIM, text(volume, "persistentVolumeClaim", "claimName"))
+            for each in (volume, *items(volume, "projected", "sources")):
+                yield from _of_secret(mapping(each, "secret"))
+
+
+def _of_environment(container: Object) -> Iterator[Need]:
+    for each in items(container, "env"):
+        yield from _of_secret(mapping(each, "valueFrom", "secretKeyRef"))
+    for each in items(container, "envFrom"):
+        yield from _of_secret(mapping(each, "secretRef"))
+
+
+def _of_secret(source: Object) -> Iterator[Need]:
+    if not flag(source, "optional"):
+        name = text(source, "secretName") or text(source, "name")
+        yield from (Need(SECRET, name, text(each, "key")) for each in items(source, "items") or [source])

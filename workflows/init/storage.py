@@ -1,0 +1,33 @@
+"""Detection of each Cluster's storage for `init`, as far as its workload cluster can be reached."""
+
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
+
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
+from workflows.connect.detect import detect
+from workflows.connect.workload import Workload
+from workflows.init.found import Cluster
+from workflows.terminal.problem import Problem
+
+AT_ONCE = 16
+
+
+def with_storage(management: Client, clusters: Sequence[Cluster]) -> list[Cluster]:
+    """Return the Clusters with their storage systems, and with notes about them."""
+    with ThreadPoolExecutor(AT_ONCE) as threads:
+        return list(threads.map(partial(_looked_at, management), clusters))
+
+
+def _looked_at(management: Client, cluster: Cluster) -> Cluster:
+    if not cluster.enforce:
+        return cluster
+    try:
+        with Workload(management, cluster.namespace, cluster.name).opened() as client:
+            found = detect(client)
+    except (KubeError, Problem) as error:
+        cause = str(error).partition(". Next: ")[0]
+        return replace(cluster, notes=(*cluster.notes, f"`connect` will look for its storage; init cannot: {cause}"))
+    return replace(cluster, storage=found.systems, notes=(*cluster.notes, *found.notes(held=True)))

@@ -1,0 +1,42 @@
+"""Give a hook with `workloadRules` its kubeconfig."""
+
+from guards.shared.hooks import Phase
+from workflows.manifests.hook_source import Unusable
+from workflows.manifests.metadata import Manifest
+from workflows.site.hooks import Hook
+
+VOLUME = "workload-kubeconfig"
+FOLDER = "/var/run/capi-rollout/workload"
+_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.clusterName}}"
+
+
+def secret_of(phase: Phase, hook: Hook) -> str:
+    """Return the Secret in which `connect` stores a hook's kubeconfig for each cluster."""
+    return f"capi-rollout-{phase.template_of(hook.name)}"
+
+
+def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
+    """Return a hook's template with the kubeconfig of the run's cluster, and of no other, as $KUBECONFIG.
+
+    The volume is not optional: without the file, kubectl would fall back to the management cluster.
+    """
+    if not hook.workload_rules:
+        return template
+    source = {"secretName": secret_of(phase, hook), "items": [{"key": _KEY, "path": "kubeconfig"}]}
+    changed = {kind: _mounted(template[kind]) for kind in ("script", "container") if kind in template}
+    if group := template.get("containerSet"):
+        changed["containerSet"] = group | {"containers": list(map(_mounted, group["containers"]))}
+    if not changed:
+        raise Unusable("it has workloadRules, but no container of its own", "use a Script, Container or ContainerSet")
+    return template | changed | {"volumes": [*template.get("volumes", []), {"name": VOLUME, "secret": source}]}
+
+
+def _mounted(container: Manifest) -> Manifest:
+    env = container.get("env", [])
+    if any(each["name"] == "KUBECONFIG" for each in env):
+        raise Unusable("it sets KUBECONFIG, which workloadRules provides", "remove one of them")
+    mount = {"name": VOLUME, "mountPath": FOLDER, "readOnly": True}
+    return container | {
+        "env": [*env, {"name": "KUBECONFIG", "value": f"{FOLDER}/kubeconfig"}],
+        "volumeMounts": [*container.get("volumeMounts", []), mount],
+    }

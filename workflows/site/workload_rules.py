@@ -1,0 +1,73 @@
+"""The `workloadRules` of a hook. Attribute docstrings become the schema and the reference page."""
+
+import re
+from collections.abc import Iterator
+from typing import Annotated
+
+from pydantic import AfterValidator, Field
+
+from guards.shared.workload_access import Grant
+from workflows.site.forms import OBJECT_NAME, RESOURCE, Name, Part
+
+_OWN_KUBECONFIG = "If the hook needs that, mount a kubeconfig of your own"
+
+
+def _no_wildcard(text: str) -> str:
+    if "*" in text:
+        raise ValueError(f"{text!r} is a wildcard; list what the hook needs")
+    return text
+
+
+def _group(text: str) -> str:
+    if _no_wildcard(text) and not re.fullmatch(OBJECT_NAME, text):
+        raise ValueError(f'seen {text!r}, expected an API group like apps, without a version, or "" for the core group')
+    return text
+
+
+def _resource(text: str) -> str:
+    parts = _no_wildcard(text).split("/")
+    if any(re.fullmatch(r"secrets?|token(s|requests?|reviews?)?", part.lower().partition(".")[0]) for part in parts):
+        raise ValueError(f"{text} is refused: Secrets and tokens give the rights of other accounts. {_OWN_KUBECONFIG}")
+    if len(parts) > 2 or not all(re.fullmatch(RESOURCE, part) for part in parts):
+        raise ValueError(f"seen {text!r}, expected a resource like pods or deployments/scale")
+    return text
+
+
+def _verb(text: str) -> str:
+    if _no_wildcard(text).lower().startswith(("bind", "escalate", "impersonate")):
+        raise ValueError(f"{text} is refused: it gives the rights of other accounts. {_OWN_KUBECONFIG}")
+    if not re.fullmatch(r"[a-z]+", text):
+        raise ValueError(f"seen {text!r}, expected a verb like get, list or patch")
+    return text
+
+
+def _some(listed: tuple[str, ...]) -> tuple[str, ...]:
+    if not listed:
+        raise ValueError("empty, expected at least one")
+    return listed
+
+
+_Some = Field(strict=False), AfterValidator(_some)
+
+
+class WorkloadRule(Part):
+    """An RBAC rule in the workload cluster. Wildcards, Secrets, tokens, `bind`, `escalate` and `impersonate` are
+    refused.
+    """
+
+    api_groups: Annotated[tuple[Annotated[str, AfterValidator(_group)], ...], *_Some]
+    """API groups, with `""` for the core group."""
+    resources: Annotated[tuple[Annotated[str, AfterValidator(_resource)], ...], *_Some]
+    """Plural resource names, such as `pods` or `deployments/scale`."""
+    verbs: Annotated[tuple[Annotated[str, AfterValidator(_verb)], ...], *_Some]
+    """Verbs, such as `get` or `patch`."""
+    resource_names: tuple[Annotated[str, Field(min_length=1), AfterValidator(_no_wildcard)], ...] = Field(
+        default=(), strict=False
+    )
+    """Names of the only objects that the rule applies to."""
+    namespace: Name | None = None
+    """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""
+
+    def grants(self) -> Iterator[Grant]:
+        for group in self.api_groups:
+            yield Grant(group, self.resources, self.verbs, self.namespace or "", self.resource_names)
