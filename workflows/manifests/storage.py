@@ -12,7 +12,10 @@ from workflows.site import Site
 from workflows.site.storage_expansion import StorageHook
 
 NOT_AFTER_A_REFUSAL = f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) != {int(Exit.REFUSED)}"
-"""The Argo retry expression. A step that refuses has already asked again until its time was up."""
+"""The Argo retry expression. A step that refuses has already asked again until its time was up.
+
+Argo takes the exit code from the main container, so it does retry a refusal of the init container.
+"""
 _KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 
 
