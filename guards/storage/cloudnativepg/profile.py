@@ -41,7 +41,7 @@ def profile(entry: Entry) -> Profile:
         if wiped
         else Step("wait until the instances are Ready again")
     )
-    reads = (*LOCAL_VOLUMES, Grant(GROUP, ("clusters",), ("list",), entry.namespace))
+    reads: tuple[Grant, ...] = (*LOCAL_VOLUMES, Grant(GROUP, ("clusters",), ("list",), entry.namespace))
     if entry.namespace:
         reads += (Grant("", ("namespaces",), ("get",), names=(entry.namespace,)),)
     if wiped:
