@@ -15,7 +15,16 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from workflows.exporter.files import export
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template
-    from workflows.library.runs import MaybeSubmitted, Run, RunError, RunResult, StillRunning, submit, wait
+    from workflows.library.runs import (
+        MaybeSubmitted,
+        Run,
+        RunError,
+        RunResult,
+        StillRunning,
+        connect_cluster,
+        submit,
+        wait,
+    )
     from workflows.sensor import trigger
     from workflows.site import Hook, Site, SiteError, Storage
     from workflows.template import build as workflow_template
@@ -30,6 +39,7 @@ __all__ = [
     "SiteError",
     "StillRunning",
     "Storage",
+    "connect_cluster",
     "export",
     "hera_backstop",
     "hera_workflow",
@@ -50,6 +60,7 @@ _PLACES = {
     "SiteError": ("workflows.site", "SiteError"),
     "StillRunning": ("workflows.library.runs", "StillRunning"),
     "Storage": ("workflows.site", "Storage"),
+    "connect_cluster": ("workflows.library.runs", "connect_cluster"),
     "export": ("workflows.exporter.files", "export"),
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),

@@ -14,6 +14,7 @@ from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError, Unreachable
 from guards.shared.check_specs import admin_secret
 from guards.shared.naming import talosconfig_key
+from guards.shared.workload_access import KUBECONFIGS
 
 TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 """The cluster-wide permissions that are probed to reject a kubeconfig that is not read-only."""
@@ -59,7 +60,8 @@ class WorkloadCluster:
         if secret == admin_secret(self.name):
             raise Unusable(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
         if not (kubeconfig := self.secrets(secret, key)):
-            raise Unusable(f"{where} is missing; expected a read-only kubeconfig (docs/checks.md)")
+            advice = "`capi-rollout connect` stores it" if secret == KUBECONFIGS else "expected a read-only kubeconfig"
+            raise Unusable(f"{where} is missing; {advice}")
         with TemporaryDirectory() as folder:
             endpoint = from_kubeconfig(kubeconfig, where, Path(folder))
             with session(Connection(key, "", lambda: endpoint), seconds) as client:
@@ -76,4 +78,4 @@ def require_read_only(client: Client, where: str) -> None:
     """
     for verb, resource in TOO_MUCH:
         if client.allowed(verb, "", resource, ""):
-            raise Unusable(f"{where} may {verb} {resource}; expected a read-only kubeconfig (docs/checks.md)")
+            raise Unusable(f"{where} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores")

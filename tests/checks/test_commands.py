@@ -63,6 +63,7 @@ def cluster(source: Source, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
 def test_doctor_and_plan_report_success_only_for_a_passing_check(
     source: Source, cluster: Installation, case: str, result: str, code: int, level: str
 ) -> None:
+    source.may.add(("list", "volumes"))
     source.script = [failure(503, "") if case == "unreachable" else listing(volume("a", "ok" if code == 0 else "bad"))]
     if case == "no Secret":
         del cluster.replies[SECRET]

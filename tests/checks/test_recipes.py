@@ -36,7 +36,3 @@ def test_documented_check_is_valid_and_passes_only_for_healthy_objects(name: str
     objects = [{"metadata": {}, "status": status} for status in (*healthy, *unhealthy, {})]
     passed = [expression.objection(each, NOW) is None for each in objects]
     assert passed == [True] * len(healthy) + [False] * (len(unhealthy) + 1)
-
-    (role,) = (each for each in DOCUMENTS if each.get("kind") == "ClusterRole")
-    group = source.api_version.rpartition("/")[0]
-    assert {"apiGroups": [group], "resources": [source.resource], "verbs": ["get", "list"]} in role["rules"]

@@ -4,6 +4,7 @@ Cluster API objects come from the simulator and the orchestrator's from `export`
 that `doctor` reads.
 """
 
+import base64
 import re
 import threading
 from typing import Any
@@ -12,6 +13,7 @@ from urllib.parse import parse_qs, urlsplit
 import yaml
 
 from guards.shared.naming import triggered_workflow
+from guards.shared.workload_access import KUBECONFIGS, connected_key
 from guards.simulator import Simulation
 from tests.cli.fakeapi import not_found, status
 from tests.signals.management import Management
@@ -49,6 +51,12 @@ class Installation(Management):
         """Return the only object of this kind whose name starts with `name`."""
         (found,) = (each for each in self.objects if each["kind"] == kind and _name(each).startswith(name))
         return found
+
+    def connect(self, kubeconfig: bytes) -> None:
+        """Store what `connect` does for the cluster."""
+        data = {"default.homelab": kubeconfig, connected_key("default", "homelab"): b"true"}
+        encoded = {key: base64.b64encode(value).decode() for key, value in data.items()}
+        self.objects.append(_object("Secret", KUBECONFIGS, "argo", data=encoded))
 
     def remove(self, kind: str, name: str) -> None:
         self.objects.remove(self.the(kind, name))

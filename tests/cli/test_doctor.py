@@ -4,6 +4,7 @@ import base64
 import copy
 import json
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.shared.naming import run_metadata
+from tests.checks.sources import Source
 from tests.cli.conftest import ROOT, Run
 from tests.cli.fakeapi import kubeconfig, not_found, status
 from tests.cli.installation import Installation
@@ -41,7 +43,10 @@ def doctor(run: Run, cluster: Installation, folder: Path) -> Run:
 
 
 def test_doctor_passes_complete_installation_and_changes_nothing(doctor: Run, cluster: Installation) -> None:
-    result = doctor()
+    with closing(Source()) as workload:
+        workload.may.add(("list", "leases"))
+        cluster.connect(workload.kubeconfig())
+        result = doctor()
     assert result.exit_code == 0, result.output
     lines = result.stdout.splitlines()
     assert {line.split()[1] for line in lines if line.startswith("✔ ") and line[2] != " "} == {c.name for c in CHECKS}
@@ -321,7 +326,7 @@ def test_doctor_fails_if_merged_kubeconfigs_have_different_current_contexts(
 def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"context", "clusters", "credentials", "notify", "health-checks"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
-    elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect"}
+    elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

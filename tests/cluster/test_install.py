@@ -1,7 +1,8 @@
-"""Tests that the five commands of docs/install.md, each run in a clean shell, lead to an enforced rollout.
+"""Tests that the commands of docs/install.md, each run in a clean shell, lead to an enforced rollout.
 
 Docker Hub is unreachable, so `scripts/image` builds the image without a container engine, for one architecture. `init`
-is limited to one workload cluster, because other tests share the management cluster.
+is limited to one workload cluster, because other tests share the management cluster. `connect` is left out, because the
+in-memory workload cluster serves neither ServiceAccounts nor volumes; test_connect.py covers it.
 """
 
 import os
@@ -29,7 +30,7 @@ from tests.image import registry
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep, pytest.mark.timeout(2400)]
 
 PAGE = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-INSTALL, _, INIT, EXPORT, APPLY = re.findall(r"```sh\n(.*?)\n```", PAGE, re.DOTALL)[0].splitlines()
+INSTALL, _, INIT, _, EXPORT, APPLY = re.findall(r"```sh\n(.*?)\n```", PAGE, re.DOTALL)[0].splitlines()
 (PUSH,) = re.findall(r"`(scripts/image --push [^`]+)`", PAGE)
 DOWNLOADS = re.compile(r"PIP_\w+|SSL_CERT_\w+|(?i:(https?|no)_proxy)")
 """The pattern of the environment variable names that pip may need to reach its package index."""
@@ -80,6 +81,7 @@ def adapt_to_the_test_cluster(management: Management, config: Path) -> None:
     pods.import_images([images.talosctl_archive()])
     settings = yaml.safe_load(config.read_text())
     settings["preconditions"]["talosctl"] = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
+    del settings["preconditions"]["localVolumes"]
     config.write_text(yaml.safe_dump(settings | {"clusterApiUser": whoami(management)}))
 
 

@@ -11,7 +11,8 @@ from guards.shared.workload_access import KUBECONFIGS
 from tests.checks.sources import b64
 from tests.connect.clusters import ISSUED, Api, item, machine_and_node, registered
 from tests.connect.conftest import World
-from tests.connect.sites import EXEC, SCALE, check, cluster, hooks
+from tests.connect.sites import EXEC, SCALE, check, cluster, hook, hooks, site
+from workflows import Hook, RunError, connect_cluster
 from workflows.connect.objects import KINDS, RBAC
 
 pytestmark = pytest.mark.thorough
@@ -246,3 +247,19 @@ def test_cluster_must_be_in_the_config_file_and_print_excludes_the_other_modes(w
     assert world.refused("--print", "--undo")[0] == Exit.USAGE
     world.configure(clusters=[cluster(), cluster("lab")])
     assert world.refused()[1].endswith("Next: add --cluster homelab")
+
+
+def test_flags_of_the_command_that_a_held_run_prints_are_accepted(world: World) -> None:
+    world.management.put(item("v1", "Namespace", "runs"))
+    world.connect("--cluster", "homelab", "--cluster-namespace", "default", "-n", "runs")
+    assert f"Secret/runs/{KUBECONFIGS}" in world.management.all("Secret")
+
+
+def test_python_api_connects_the_hooks_of_a_program_and_needs_yes_for_admin(world: World) -> None:
+    own = site().with_hooks(before_machine=[Hook.model_validate(hook(EXEC))])
+    with pytest.raises(RunError, match=r"amounts to admin.*pass yes=True"):
+        connect_cluster(own, kubeconfig="management")
+    assert world.writes == []
+    assert connect_cluster(own, kubeconfig="management", yes=True)[0].startswith("warning: ")
+    assert keys(world) == {KUBECONFIGS: [KEY, MARK], HOOK: [KEY]}
+    assert connect_cluster(own, kubeconfig="management") == []

@@ -1,6 +1,5 @@
 """The `connect` command."""
 
-import re
 import sys
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
@@ -72,8 +71,6 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
 
     if print_only and (undo or store_only):
         raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
-    if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
-        raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
     of, given = load_site(site or SITE), {"clusterName": cluster, "clusterNamespace": cluster_namespace}
     request = Request.of(of, resolve(of, namespace, {key: each for key, each in given.items() if each}), undo=undo)
     if print_only:

@@ -1,5 +1,6 @@
 """One use of `connect`, from the config file to the result. Shared by the CLI and the Python API."""
 
+import re
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -51,6 +52,8 @@ class Request:
         tell: Callable[[str], None],
     ) -> dict[str, Any]:
         """Return the document of `-o json`. `access` is the operator's kubeconfig and context of the cluster."""
+        if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
+            raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
         workload = Workload(management, self.namespace, self.name)
         connector = Connector(workload, self.home, agree, tell)
         notes: list[str] = []

@@ -1,4 +1,4 @@
-"""Submit a run and wait for it from Python. Nothing here prints."""
+"""Connect a cluster, submit a run and wait for it from Python. Nothing here prints."""
 
 import os
 import re
@@ -15,6 +15,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import KubeError, NotConfigured
 from guards.parameters import ASKED
+from workflows.connect.request import Request
 from workflows.live.outcome import Unfinished
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
@@ -174,6 +175,40 @@ def wait(  # noqa: PLR0913
     if isinstance(end, Unfinished):
         raise StillRunning(end.sentence, end.exit)
     return RunResult(int(end.exit), end.reason, end.commands)
+
+
+def connect_cluster(  # noqa: PLR0913 - the flags of the command
+    site: Site | str | os.PathLike[str],
+    cluster: str | None = None,
+    *,
+    kubeconfig: str | None = None,
+    context: str | None = None,
+    workload_kubeconfig: str | None = None,
+    workload_context: str | None = None,
+    server: str | None = None,
+    yes: bool = False,
+) -> list[str]:
+    """Do what `capi-rollout connect` does with the same flags, and return its changes and warnings.
+
+    Use it if your program adds hooks with `workload_rules`: the command would not know them, and remove their accounts.
+
+    Raises:
+        RunError: It failed, or needs `yes` for a right that amounts to admin or to replace a hand-made kubeconfig.
+    """
+    said: list[str] = []
+
+    def agree(warnings: list[str]) -> None:
+        if not yes:
+            raise RunError(f"{'; '.join(warnings)}. Next: pass yes=True")
+        said.extend(f"warning: {each}" for each in warnings)
+
+    with _public_errors():
+        site = as_site(site)
+        request = Request.of(site, target_of(site, cluster, None, None), undo=False)
+        access = workload_kubeconfig or (kubeconfig if workload_context else None), workload_context
+        with closing(Client(connect(kubeconfig, context))) as client:
+            request.run(client, access, server, store_only=False, agree=agree, tell=said.append)
+    return said
 
 
 def target_of(

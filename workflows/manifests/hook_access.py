@@ -23,7 +23,7 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
     if not hook.workload_rules:
         return template
     source = {"secretName": secret_of(phase, hook), "items": [{"key": _KEY, "path": "kubeconfig"}]}
-    changed = {kind: _mounted(template[kind]) for kind in ("script", "container") if kind in template}
+    changed: Manifest = {kind: _mounted(template[kind]) for kind in ("script", "container") if kind in template}
     if group := template.get("containerSet"):
         changed["containerSet"] = group | {"containers": list(map(_mounted, group["containers"]))}
     if not changed:

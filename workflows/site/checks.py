@@ -250,7 +250,7 @@ def _raise(mistakes: Iterable[tuple[_Location, str]]) -> None:
 def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
     admin = {admin_secret(cluster.name) for cluster in site.clusters}
     if (budgets := site.preconditions.disruption_budgets) and budgets.secret in admin:
-        text = f"{budgets.secret} is Cluster API's admin kubeconfig; expected a read-only one (docs/checks.md)"
+        text = f"{budgets.secret} is Cluster API's admin kubeconfig; use {KUBECONFIGS} and run `connect`"
         yield ("preconditions", "disruptionBudgets", "secret"), text
     yield from _mistakes_in((), site.checks, (), admin)
     for index, cluster in enumerate(site.clusters):
@@ -265,5 +265,5 @@ def _mistakes_in(path: _Location, checks: Checks, above: Checks, admin: set[str]
         if any(check.name == other.name for other in (*above, *checks[:number])):
             yield (*here, "name"), f"another check is named {check.name}; checks add up and never override each other"
         if (secret := check.spec().source.secret) in admin:
-            text = f"{secret} is Cluster API's admin kubeconfig; create a read-only one (docs/checks.md)"
+            text = f"{secret} is Cluster API's admin kubeconfig; remove the key and run `connect`"
             yield (*here, "objects" if check.objects else "prometheus", "secret"), text
