@@ -142,12 +142,12 @@ class Lab:
     def writing(self) -> Iterator[None]:
         """Write objects during a block, and then read back every acknowledged one."""
         command = self.ceph.inside("python3", "-c", WRITER)
-        writer = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        try:
-            yield
-            acknowledged, intact = map(int, writer.communicate(timeout=300)[0].split())
-        finally:
-            writer.kill()
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as writer:
+            try:
+                yield
+                acknowledged, intact = map(int, writer.communicate(timeout=300)[0].split())
+            finally:
+                writer.kill()
         print(f"{intact} of {acknowledged} acknowledged objects read back")
         assert intact == acknowledged > 10
 

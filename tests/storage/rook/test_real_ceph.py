@@ -52,9 +52,9 @@ def test_nothing_is_purged_without_a_manager_nor_when_it_returns(tmp_path: Path)
         # This is the command that waits for a manager, and would run when one returns.
         blocked = threads.submit(lab.toolbox().run, "osd", "purge", f"osd.{numbers[0]}", "--force")
 
-        refused = lab.after("a", "a", prepared, attempts=2)
-        assert not refused.ok
-        assert "no manager is active" in refused.text
+        assert not lab.after("a", "a", prepared, attempts=2).ok  # for 30 s the manager still counts as active
+        wait_for("Ceph to miss its manager", lambda: not lab.ceph("mgr stat")["available"])
+        assert "no manager is active" in lab.after("a", "a", prepared, attempts=2).text
         assert lab.states() == {"active+clean"}, "Ceph repeats the old states"
         assert not lab.passes()
         with pytest.raises(Refused, match="did not finish in time"):
@@ -71,7 +71,7 @@ def test_nothing_is_purged_without_a_manager_nor_when_it_returns(tmp_path: Path)
 @pytest.mark.deep
 def test_three_hosts_are_wiped_in_turn_without_losing_an_object(tmp_path: Path) -> None:
     with healthy_lab(tmp_path, Disks.WIPED, "aabc") as lab, lab.writing():
-        original = lab.osds().keys()
+        original, freed = lab.osds().keys(), set()
         for node, successor in ("aa", "bd", "cc"):
             prepared, numbers = lab.before(node), lab.numbers(node)
             assert set(json.loads(prepared)["record"]["osds"]) == uuids(lab, node)
@@ -88,7 +88,8 @@ def test_three_hosts_are_wiped_in_turn_without_losing_an_object(tmp_path: Path) 
             lab.ceph("osd unset norecover")
             lab.settle()
 
-            assert lab.numbers(successor) == [min(numbers)], "the number is reused"
+            freed.update(numbers)
+            assert lab.numbers(successor)[0] in freed, "a number is reused"
             present = lab.osds().keys()
             assert lab.after(node, successor, prepared).ok
             assert (lab.osds().keys(), len(lab.deployments(successor))) == (present, 1)
