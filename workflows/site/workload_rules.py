@@ -41,6 +41,12 @@ def _verb(text: str) -> str:
     return text
 
 
+def _name(text: str) -> str:
+    if not text:
+        raise ValueError("empty, expected the name of an object")
+    return _no_wildcard(text)
+
+
 def _some(listed: tuple[str, ...]) -> tuple[str, ...]:
     if not listed:
         raise ValueError("empty, expected at least one")
@@ -61,9 +67,7 @@ class WorkloadRule(Part):
     """Plural resource names, such as `pods` or `deployments/scale`."""
     verbs: Annotated[tuple[Annotated[str, AfterValidator(_verb)], ...], *_Some]
     """Verbs, such as `get` or `patch`."""
-    resource_names: tuple[Annotated[str, Field(min_length=1), AfterValidator(_no_wildcard)], ...] = Field(
-        default=(), strict=False
-    )
+    resource_names: tuple[Annotated[str, AfterValidator(_name)], ...] = Field(default=(), strict=False)
     """Names of the only objects that the rule applies to."""
     namespace: Name | None = None
     """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""
