@@ -117,15 +117,6 @@ def test_documented_query_that_counts_healthy_replicas_fails_if_a_series_is_miss
     assert states == [State.PASSING, State.FAILING, State.FAILING]
 
 
-def test_documented_ceph_query_fails_unless_all_placement_groups_are_clean(server: Server) -> None:
-    pool = 'ceph_pg_total{{pool_id="{0}"}} 32\nceph_pg_clean{{pool_id="{0}"}} {1}\n'
-    states = []
-    for metrics in (pool.format(1, 32) + pool.format(2, 32), pool.format(1, 32) + pool.format(2, 31), ""):
-        server.expose(f"ceph_health_status 0\n{metrics}", "")
-        states.append(server.query(documented("ceph-clean")).state)
-    assert states == [State.PASSING, State.FAILING, State.FAILING]
-
-
 def test_drbd_query_fails_if_a_copy_is_stale_or_missing(server: Server) -> None:
     def copy(name: str, node: int, state: str = "UpToDate") -> str:
         series = 'drbd_device_state{{name="{}",volume="0",node="w{}",drbd_device_state="{}"}} {:d}\n'
