@@ -1,7 +1,7 @@
 """The storage step: it calls a system's functions in the order, and under the rules, that all systems share."""
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
@@ -12,14 +12,12 @@ from guards.shared.hooks import Phase
 from guards.storage.profile import Profile
 from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
 from guards.storage.rules import NodeState, may_return, objection
-from guards.storage.steps import Action, Call, Record, Refused, System
+from guards.storage.steps import FRESH, Action, Call, Record, Refused, System
 from guards.storage.volumes import NODE
 
 T = TypeVar("T")
 
 _READY = ("Ready", "True")
-FRESH = 30.0
-"""For how many seconds evidence may be acted on, counted from when reading it began."""
 PAUSE = 5.0
 LAST_RELEASE = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
@@ -110,13 +108,7 @@ class Sequence:
     def _apply(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:
         """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
         began = self.monotonic()
-
-        def sleep(seconds: float) -> None:
-            nonlocal began
-            self.call.sleep(seconds)
-            began = self.monotonic()
-
-        actions = decide(replace(self.call, sleep=sleep), record)
+        actions = decide(self.call, record)
         for action in actions:
             if self.monotonic() - began > FRESH:
                 raise Refused(f"the evidence is older than {FRESH:.0f}s, so this was not done: {action.text}")

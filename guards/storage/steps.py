@@ -8,6 +8,9 @@ from typing import Any, Protocol, cast
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 
+FRESH = 30
+"""For how many seconds evidence may be acted on, counted from when reading it began. Pauses count too."""
+
 
 class Refused(Exception):
     """The step must not go on now. The message names the object, the cause and the manual steps.
@@ -31,7 +34,6 @@ class Call:
     changer: Callable[[], Client]
     """Returns the client that may change the system. Only steps with `Step.changes` have it."""
     sleep: Callable[[float], None]
-    """Waits. The age of evidence counts from its end, so whatever an action rests on is read afterwards."""
     say: Callable[[str], None]
     """Writes a line to the step's log."""
 

@@ -10,8 +10,8 @@ from guards.kube.errors import Forbidden, NotFound, Unreachable
 from guards.shared.hooks import GONE_AT, VALUES, Phase
 from guards.shared.storage import Disks, Entry, StorageKind
 from guards.storage.profile import Profile, Step, patience
-from guards.storage.sequence import FRESH, Sequence
-from guards.storage.steps import Action, Call, Refused
+from guards.storage.sequence import Sequence
+from guards.storage.steps import FRESH, Action, Call, Refused
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
 WIPED = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
@@ -232,11 +232,10 @@ def test_stale_evidence_is_read_again():
     World(delays=[FRESH + 1] * 99).before().refuses("evidence is older than 30s")
 
 
-def test_evidence_that_a_system_reads_after_a_pause_of_its_own_is_fresh():
+def test_evidence_ages_during_a_systems_own_pause():
     world = World().before()
     world.discard = lambda call, record: call.sleep(FRESH + 1) or World.discard(world, call, record)
-    world.after()
-    assert [age for _, age in world.discarded.values()] == [0, 0]
+    world.refuses("evidence is older than 30s")
 
 
 def test_refusals_and_outages_are_asked_again_but_a_final_refusal_is_not():

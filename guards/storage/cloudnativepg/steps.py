@@ -17,8 +17,11 @@ from guards.storage.steps import Action, Call, Record, Refused
 from guards.storage.volumes import CLAIM, NODE, POD, VOLUME, Volume, local_volumes, read_node, read_volume
 
 _RECORDED = TypeAdapter(list[Recorded])
-_PAUSE, _LOOKS = 2, 12
-"""The seconds between two reads of the Node Leases, and their number. A kubelet renews its Lease every 10 s."""
+_PAUSE, _LOOKS = 2, 8
+"""The seconds between two reads of the Node Leases, and their number. A kubelet renews its Lease every 10 s.
+
+The wait for a silent Node must leave time to act on the evidence about the other Clusters.
+"""
 
 
 def record(call: Call) -> Record:

@@ -7,7 +7,7 @@ from guards.storage.rook.evidence import map_of, why_unproven
 from guards.storage.rook.maps import Osd, OsdMap, named, others_down
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, Recorded
 from guards.storage.rook.toolbox import Toolbox
-from guards.storage.steps import Action, Call, Refused
+from guards.storage.steps import FRESH, Action, Call, Refused
 
 
 def purges(
@@ -48,7 +48,7 @@ def _purge(toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
         raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.by_hand('osd tree')}")
     for crash in crashes:
         toolbox.run("crash", "archive", crash)
-    toolbox.run("osd", "purge-actual", str(osd), "--yes-i-really-mean-it")
+    toolbox.run("osd", "purge-actual", str(osd), "--yes-i-really-mean-it", within=FRESH)
 
 
 def leftovers(

@@ -17,8 +17,8 @@ from guards.storage.steps import Call, Refused
 from guards.storage.volumes import POD, is_ready
 
 COMMAND_SECONDS = 30
-FRESH_SECONDS = 60
-"""How long one Toolbox works. No change can follow later than this on what it has read."""
+LIFETIME = 60
+"""For how many seconds one Toolbox works."""
 
 BOUNDED = 'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
 """A shell script whose arguments are a deadline, in seconds since 1970, and a command."""
@@ -43,9 +43,12 @@ class Toolbox:
         except ValueError as error:
             raise Refused(f"`ceph {' '.join(words)}` in {self.namespace} printed no JSON: {error}") from error
 
-    def run(self, *words: str, partial: bool = False) -> str:
-        """Return a command's output. Raise Refused if it fails; with `partial`, only if it is late."""
-        deadline = self._opened_there + min(int(self._monotonic() - self._opened) + COMMAND_SECONDS, FRESH_SECONDS)
+    def run(self, *words: str, partial: bool = False, within: int = LIFETIME) -> str:
+        """Return a command's output. Raise Refused if it fails; with `partial`, only if it is late.
+
+        It ends at the latest `within` seconds after the Toolbox was opened.
+        """
+        deadline = self._opened_there + min(int(self._monotonic() - self._opened) + COMMAND_SECONDS, within)
         done = self._run(
             ("sh", "-c", BOUNDED, "sh", str(deadline), "ceph", "--format=json", *words), COMMAND_SECONDS + 5
         )

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from guards.storage.cloudnativepg import steps
-from guards.storage.steps import Call, Record, Refused
+from guards.storage.steps import FRESH, Call, Record, Refused
 from tests.storage.cloudnativepg.world import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 INSTANCE = [f"{CLAIMS}/pg-2", f"{CLAIMS}/pg-2-wal", "pods/pg-2"]
@@ -139,6 +139,16 @@ def test_a_cluster_in_trouble_does_not_keep_another_from_healing() -> None:
     with pytest.raises(Refused, match="db/solo-1 is the primary"):
         discard(world.call(), record)
     assert world.deleted == EVERYTHING
+
+
+def test_the_wait_for_a_silent_primary_leaves_time_to_heal_another_cluster() -> None:
+    world, record = replaced(World().cluster("w1", "w2").cluster("w3", "w2", name="cut-off"))
+    world.silent.add("w3")
+    began = world.now
+    for action in steps.discard(world.call(), record):
+        action.apply()
+    assert world.deleted == INSTANCE
+    assert (world.now - began).total_seconds() <= FRESH - 10
 
 
 def test_a_new_instance_that_took_the_name_is_left_alone() -> None:

@@ -58,6 +58,8 @@ class Scripted:
             "CephCluster": [{"metadata": {}, "status": {"ceph": {"fsid": "fsid"}}}],
         }
         self.changes: list[str] = []
+        self.seconds = 0
+        self.deadlines: dict[str, int] = {}
         self.connection = SimpleNamespace(endpoint=None)
 
     def call(self, disks: Disks = Disks.WIPED, node: str = "a") -> Call:
@@ -73,8 +75,9 @@ class Scripted:
 
     def execute(self, _endpoint: object, _container: object, command: Sequence[str], _seconds: float) -> Finished:
         if command[0] == "date":
-            return Finished(0, "1000\n", "")
+            return Finished(0, f"{self.seconds}\n", "")
         words = " ".join(command[command.index("--format=json") + 1 :])
+        self.deadlines[words] = int(command[command.index("ceph") - 1])
         if words not in self.answers:
             self.changes.append(words)
         answer = self.answers.get(words, "")

@@ -1,12 +1,13 @@
 """What Rook's steps decide on each of Ceph's answers. `test_real_ceph.py` shows that Ceph gives such answers."""
 
 from collections.abc import Callable
+from functools import partial
 
 import pytest
 
 from guards.shared.storage import Disks
 from guards.storage.rook import steps, toolbox
-from guards.storage.steps import Refused
+from guards.storage.steps import FRESH, Refused
 from tests.storage.rook.samples import osd_deployment
 from tests.storage.rook.scripted import RECORD, Scripted, osd
 
@@ -20,6 +21,7 @@ Change = Callable[[Scripted], object]
 def ceph(monkeypatch: pytest.MonkeyPatch) -> Scripted:
     scripted = Scripted()
     monkeypatch.setattr(toolbox, "execute", scripted.execute)
+    monkeypatch.setattr(toolbox, "Toolbox", partial(toolbox.Toolbox, monotonic=lambda: scripted.seconds))
     return scripted
 
 
@@ -122,6 +124,13 @@ def test_purge_is_dropped_if_the_osds_change_after_the_decision(ceph: Scripted, 
     with pytest.raises(Refused, match="changed just now"):
         ceph.applied(actions)
     assert ceph.changes == []
+
+
+def test_purge_cannot_take_effect_after_its_evidence_is_stale(ceph: Scripted) -> None:
+    actions = steps.discard(ceph.call(), RECORD)
+    ceph.seconds = FRESH - 1
+    assert ceph.applied(actions) == [PURGE]
+    assert ceph.deadlines[PURGE] == FRESH
 
 
 def test_osd_on_a_claim_is_left_to_a_person(ceph: Scripted) -> None:
