@@ -49,8 +49,8 @@ class Group:
     name: str
     pool: int
     states: frozenset[str]
-    complete: frozenset[int]
-    """The OSDs that miss none of its objects."""
+    complete: Mapping[int, str]
+    """The OSDs that miss none of its objects, each with a name for its copy. Duplicates of a shard share a name."""
     unfound: bool
 
 
@@ -74,9 +74,9 @@ def _group(stats: Object) -> Group:
     states = frozenset(stats["state"].split("+"))
     # As in `ceph osd ok-to-stop`. A shard of an erasure-coded pool is written as `OSD(SHARD)`.
     complete = stats["avail_no_missing"] if "degraded" in states else stats["acting"]
-    numbers = frozenset(int(str(each).partition("(")[0]) for each in complete)
+    copies = {int(osd): shard or osd for osd, _, shard in (str(each).partition("(") for each in complete)}
     pool = int(stats["pgid"].partition(".")[0])
-    return Group(stats["pgid"], pool, states, numbers, stats["stat_sum"]["num_objects_unfound"] > 0)
+    return Group(stats["pgid"], pool, states, copies, stats["stat_sum"]["num_objects_unfound"] > 0)
 
 
 def others_down(current: OsdMap, leaving: Collection[str]) -> list[Osd]:
@@ -96,7 +96,7 @@ def why_needed(current: OsdMap, found: Sequence[Group], staying: Collection[int]
                 return f"{what} is {'+'.join(sorted(group.states))}"
             if group.unfound:
                 return f"{what} has unfound objects"
-            if (left := len(group.complete.intersection(staying))) < pool.min_size:
+            if (left := len({copy for osd, copy in group.complete.items() if osd in staying})) < pool.min_size:
                 return f"{what} has {left} complete copies on other OSDs, and needs {pool.min_size}"
     return ""
 

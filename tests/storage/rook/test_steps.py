@@ -76,6 +76,7 @@ DOUBTS: list[tuple[Change, str]] = [
     (group(state="active+clean", acting=[0, 1]), "has 1 complete copies"),
     (group(state="active+clean", acting=[0]), "has 0 complete copies"),
     (group(avail_no_missing=["0(0)", "2(1)"]), "has 1 complete copies"),
+    (group(avail_no_missing=["1(0)", "2(0)"]), "has 1 complete copies"),
     (lambda ceph: ceph.answers["osd dump"].update(fsid="other"), "reaches Ceph cluster other"),
     (lambda ceph: ceph.objects["Pod"][0].update(status={}), "no toolbox pod"),
 ]
@@ -110,6 +111,11 @@ def test_running_osd_is_not_purged(ceph: Scripted, change: Change) -> None:
     change(ceph)
     with pytest.raises(Refused, match="its disk survived"):
         steps.discard(ceph.call(), RECORD)
+
+
+def test_different_shards_count_as_copies(ceph: Scripted) -> None:
+    ceph.group["avail_no_missing"] = ["1(0)", "2(1)"]
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == [PURGE]
 
 
 def test_only_the_purged_osds_crashes_are_archived(ceph: Scripted) -> None:
