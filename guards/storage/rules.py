@@ -13,8 +13,20 @@ from guards.storage.receipt import Receipt
 class NodeState:
     uid: str
     boot_id: str
+    reports: bool
+    """Whether its kubelet reports, be it that the Node is not Ready. Only a silent Node becomes Unknown."""
     ready_since: datetime | None
     """None if the Node is not Ready."""
+
+
+@dataclass(frozen=True, slots=True)
+class Nodes:
+    """The Nodes that now have the names of the machine's and of its successor's. They may be the same."""
+
+    old: NodeState | None
+    new: NodeState | None
+    first_seen: datetime
+    """When the step first saw `new` in this state. A later timestamp on it comes from a clock that is ahead."""
 
 
 def may_return(entry: Entry, values: Mapping[str, str]) -> bool:
@@ -22,24 +34,21 @@ def may_return(entry: Entry, values: Mapping[str, str]) -> bool:
     return entry.disks is not Disks.WIPED or values["successor"] == values["machine"]
 
 
-def objection(
-    entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: Mapping[str, NodeState | None], now: datetime
-) -> str:
+def objection(entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: Nodes, now: datetime) -> str:
     """Return why the recorded copies must not be discarded now. Empty if their system may decide.
 
-    `nodes` has the old and the new Node by name. `now` is the time of the workload cluster's API server.
+    `now` is the time of the workload cluster's API server.
     """
     if not values.get(GONE_AT):
         return f"Machine {receipt.machine} is not known to be gone"
-    if _still_runs(receipt, nodes.get(receipt.node), is_successor=values["successor_node"] == receipt.node):
-        return f"Machine {receipt.machine} is gone, but its Node {receipt.node} is still Ready; shut its host down"
+    if _still_runs(receipt, nodes.old, is_successor=values["successor_node"] == receipt.node):
+        return f"Machine {receipt.machine} is gone, but its Node {receipt.node} still runs; shut its host down"
     since = datetime.fromisoformat(values[GONE_AT])
     if values["successor"]:
-        new = nodes.get(values["successor_node"])
-        if new is None or new.ready_since is None:
+        if nodes.new is None or nodes.new.ready_since is None:
             return f"the Node of the successor {values['successor']} is not Ready"
-        since = max(since, new.ready_since)
-    if now < (end := since + timedelta(seconds=entry.grace_seconds)):
+        since = max(since, nodes.new.ready_since)
+    if now < (end := min(since, nodes.first_seen) + timedelta(seconds=entry.grace_seconds)):
         return f"a disk that survived may return until {end:%H:%M:%S} UTC"
     return ""
 
@@ -49,7 +58,7 @@ def _still_runs(receipt: Receipt, node: NodeState | None, *, is_successor: bool)
 
     A successor can take over the Node object, and a kubelet that still runs can register a new one.
     """
-    if node is None or node.ready_since is None:
+    if node is None or not node.reports:
         return False
     new_object = node.uid != receipt.node_uid
     rebooted = bool(node.boot_id and receipt.boot_id) and node.boot_id != receipt.boot_id

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
@@ -11,13 +12,12 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
 from guards.storage.profile import Profile
 from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
-from guards.storage.rules import NodeState, may_return, objection
+from guards.storage.rules import Nodes, NodeState, may_return, objection
 from guards.storage.steps import FRESH, Action, Call, Record, Refused, System
 from guards.storage.volumes import NODE
 
 T = TypeVar("T")
 
-_READY = ("Ready", "True")
 PAUSE = 5.0
 LAST_RELEASE = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
@@ -57,7 +57,7 @@ class Sequence:
 
     def _record(self) -> Receipt:
         name = self.call.values["node"]
-        node = self._node(name) or NodeState("", "", None)
+        node = self._node(name) or NodeState("", "", reports=False, ready_since=None)
         record = self.system.record(self.call) if name else {}
         self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
         return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record)
@@ -76,17 +76,21 @@ class Sequence:
             if may_return(entry, values):
                 self._persist(partial(self.system.await_return, self.call, receipt.record), end)
             else:
-                self._persist(partial(self._discard, receipt), end)
+                self._persist(partial(self._discard, receipt, {}), end)
         except Refused as refusal:
             raise self._released(refusal, receipt.record) from refusal
         self._release(receipt.record, max(end, self.monotonic() + LAST_RELEASE))
 
-    def _discard(self, receipt: Receipt) -> None:
-        """Discard what is left. Raises Refused unless nothing was, so that new evidence confirms the actions."""
+    def _discard(self, receipt: Receipt, first_seen: dict[NodeState | None, datetime]) -> None:
+        """Discard what is left. Raises Refused unless nothing was, so that new evidence confirms the actions.
+
+        `first_seen` collects, across attempts, when each state of the new Node was first read.
+        """
 
         def remaining(call: Call, record: Record) -> list[Action]:
-            nodes = {name: self._node(name) for name in {receipt.node, self.call.values["successor_node"]}}
-            if why := objection(self.call.entry, self.call.values, receipt, nodes, self.call.reader.now()):
+            old, new, now = self._node(receipt.node), self._node(call.values["successor_node"]), call.reader.now()
+            nodes = Nodes(old, new, first_seen.setdefault(new, now))
+            if why := objection(call.entry, call.values, receipt, nodes, now):
                 raise Refused(why)
             return self.system.discard(call, record)
 
@@ -126,10 +130,16 @@ class Sequence:
             node = self.call.reader.get(NODE, "", name)
         except NotFound:
             return None
-        ready = [c for c in items(node, "status", "conditions") if (text(c, "type"), text(c, "status")) == _READY]
+        ready = next((each for each in items(node, "status", "conditions") if text(each, "type") == "Ready"), {})
+        status = text(ready, "status")
         # The kubelet's clock sets the transition, and may be behind.
-        since = max(created(node), instant(ready[0], "lastTransitionTime") or created(node)) if ready else None
-        return NodeState(required(node, "metadata", "uid"), text(node, "status", "nodeInfo", "bootID"), since)
+        since = max(created(node), instant(ready, "lastTransitionTime") or created(node))
+        return NodeState(
+            required(node, "metadata", "uid"),
+            text(node, "status", "nodeInfo", "bootID"),
+            reports=status in ("True", "False"),
+            ready_since=since if status == "True" else None,
+        )
 
 
 def persist(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T], end: float) -> T:

@@ -118,13 +118,27 @@ def test_only_the_recorded_disks_are_discarded_once_the_grace_period_has_passed(
         (node("new", since=-900), -950, 0),
         (node("new", since=-900), -50, 250),
         (node("new", since=-900, created=-100), -950, 200),
+        (node("new", since=7200), -950, 300),
+        (node("new", since=-900), 7200, 300),
     ],
-    ids=["retry", "long ago", "gone after the successor was Ready", "slow kubelet clock"],
+    ids=["retry", "long ago", "gone after Ready", "slow kubelet", "fast kubelet", "fast management"],
 )
 def test_grace_period_counts_from_the_latest_observable_time(successor, gone, expected):
     world = World().before(host=successor)
     world.after(**{GONE_AT: (START + timedelta(seconds=gone)).isoformat()})
     assert world.discarded["a"][0] == expected
+
+
+def test_grace_period_restarts_when_the_new_node_becomes_ready_again():
+    world = World().before()
+
+    def sleep(seconds: float) -> None:
+        world.seconds += seconds
+        world.nodes["host"] = node("new", since=200 if world.seconds >= 200 else 0)
+
+    world.sleep = sleep
+    world.after()
+    assert world.discarded["a"][0] == 500
 
 
 def test_scale_down_waits_the_grace_period_from_when_the_machine_was_gone():
@@ -147,7 +161,7 @@ def test_nothing_is_discarded_unless_the_machine_is_known_to_be_gone():
     World().before().refuses("not known to be gone", **{GONE_AT: ""})
 
 
-@pytest.mark.parametrize("new", [{}, {"other": node("new", ready="Unknown")}], ids=["missing", "not Ready"])
+@pytest.mark.parametrize("new", [{}, *({"other": node("new", ready=each)} for each in ("Unknown", "False"))])
 def test_nothing_is_discarded_while_the_successors_node_is_down(new):
     World().before(third=node("third"), **new).refuses("successor w-4 is not Ready", successor_node="other")
 
@@ -159,11 +173,12 @@ def test_nothing_is_discarded_while_the_successors_node_is_down(new):
         (node("old"), "host"),
         (node("again", "boot of old"), "other"),
         (node("old", "2"), "other"),
+        (node("old", ready="False"), "other"),
     ],
-    ids=["still there", "taken for the successor", "registered again", "rebooted"],
+    ids=["still there", "taken for the successor", "registered again", "rebooted", "reports that it is not Ready"],
 )
 def test_nothing_is_discarded_while_the_old_node_runs(old, successor_node):
-    World().before(host=old, other=node("new")).refuses("is still Ready", successor_node=successor_node)
+    World().before(host=old, other=node("new")).refuses("still runs", successor_node=successor_node)
 
 
 @pytest.mark.parametrize(
