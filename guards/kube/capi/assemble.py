@@ -160,7 +160,7 @@ def _deployment(row: PoolRow, owners: _Owners, wanted: Topology | None) -> Pool:
     paused = tuple(f"{one.kind} {one.name}" for one in (row, *sets) if one.paused)
     pool = _pool(row, Scope.WORKERS, paused, machine_sets.unfinished(row, sets, owners.why), ())
     oldest_first = sorted(sets, key=lambda one: (one.created_at, one.name))
-    moving = {name for one in sets for name in one.move_sources}
+    moving = {name for one in sets if not owners.why[one.uid] for name in one.move_sources}
     return replace(
         pool,
         sets=tuple(

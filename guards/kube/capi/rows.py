@@ -65,10 +65,7 @@ class PoolRow:
     template: Template = NO_TEMPLATE
     """The machine template. Set only for a MachineDeployment or a MachineSet."""
     move_sources: tuple[str, ...] = ()
-    """The names of the MachineSets whose Machines are being moved to another MachineSet for an in-place update.
-
-    The names come from this MachineSet's annotations. They include its own name if its own Machines are being moved.
-    """
+    """The MachineSets whose Machines move to this one for an in-place update. Stale unless this one is up to date."""
     ready: int | None = None
     """The `readyReplicas` in a MachineSet's status, which is the same field that the admission policy reads.
 

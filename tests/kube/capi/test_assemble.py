@@ -248,3 +248,21 @@ def test_snapshot_records_a_machines_in_place_update_its_addresses_and_its_unmet
     found = assemble(replace(rows(), machines=(machine_row(wire, version, ("Settled",)),)), NOW).machines[0]
     assert "update-in-progress" in found.updating
     assert (found.hostnames, found.addresses, found.unmet) == (("w-1",), ("10.0.0.1",), ("Settled is missing",))
+
+
+@pytest.mark.parametrize(
+    ("holder", "key", "moves"),
+    [
+        ("current", "receive-machines-from-machinesets", True),
+        ("superseded", "receive-machines-from-machinesets", False),
+        ("first", "move-machines-to-machineset", False),
+    ],
+)
+def test_a_set_moves_its_machines_only_if_the_current_set_expects_them(holder: str, key: str, moves: bool) -> None:
+    """The other annotations can be left from an earlier commit: Cluster API drops them in the write that deletes."""
+    sets = {name: machine_set(name=name, template=template(config=name)) for name in ("first", "superseded")}
+    sets["current"] = machine_set(name="current")
+    value = "superseded" if holder == "first" else "other,first"
+    sets[holder]["metadata"]["annotations"] = {f"in-place-updates.internal.cluster.x-k8s.io/{key}": value}
+    found = {each.name: each for pool in assemble(rows(sets=tuple(sets.values())), NOW).pools for each in pool.sets}
+    assert (found["first"].outdated, found["current"].outdated, found["first"].moves) == (True, False, moves)

@@ -62,16 +62,11 @@ def test_kubelet_counts_as_old_only_if_it_is_older_than_the_version_in_the_machi
     assert read({}, "False", kubelet).old_kubelet == (kubelet if old else "")
 
 
-@pytest.mark.parametrize(
-    ("key", "sources"), [("receive-machines-from-machinesets", ("a", "b")), ("move-machines-to-machineset", ("set-1",))]
-)
-def test_annotations_reveal_which_machine_sets_give_up_machines_for_an_in_place_update(
-    key: str, sources: tuple[str, ...]
-) -> None:
+def test_annotation_reveals_which_machine_sets_give_up_machines_for_an_in_place_update() -> None:
     item = machine_set()
     assert machine_set_row(item, "v1beta2").move_sources == ()
-    item["metadata"]["annotations"] = {PREFIX + key: "a,b"}
-    assert machine_set_row(item, "v1beta2").move_sources == sources
+    item["metadata"]["annotations"] = {f"{PREFIX}receive-machines-from-machinesets": "a,b"}
+    assert machine_set_row(item, "v1beta2").move_sources == ("a", "b")
 
 
 def check(kind: str, status: str, **timeout: object) -> dict[str, object]:
