@@ -214,6 +214,16 @@ def test_address_with_another_certificate_or_of_another_cluster_is_not_stored(wo
     assert world.refused("--server", "http://127.0.0.1:1")[0] == Exit.USAGE
 
 
+def test_token_that_the_cluster_no_longer_accepts_is_renewed_by_the_printed_steps(world: World) -> None:
+    world.connect()
+    place = "", "secrets", "kube-system", "capi-rollout-reader"
+    world.workload.objects[place]["data"]["token"] = b64(b"signed-by-an-earlier-key")
+    assert "delete Secret kube-system/capi-rollout-reader and repeat the command" in world.refused()[1]
+    del world.workload.objects[place]
+    world.connect()
+    assert stored(world)[1] == f"{ISSUED}capi-rollout-reader"
+
+
 def test_cluster_is_not_marked_unless_the_account_can_list_the_node_leases(world: World) -> None:
     world.workload.refusals["GET", "leases"] = 403
     assert (world.run("connect").exit_code, keys(world)) == (Exit.FORBIDDEN, {})

@@ -210,16 +210,19 @@ def _prove_by_the_operators_route(operator: Client, account: Account, credential
 
 def _prove(client: Client, account: Account) -> None:
     """Raise Problem unless the account has all its rights, and the read-only one is read-only and reads the Leases."""
+    rejected = f"is not accepted by {client.connection.server}"
 
     def lacks() -> str:
         try:
             missing = missing_rights(client, account.grants)
         except Unauthenticated:  # another API server may not know the token yet
-            return f"is not accepted by {client.connection.server}"
+            return rejected
         return f"may not {'; '.join(missing)}" if missing else ""
 
     if lacking := _patiently(client, lacks, lambda found: not found):
-        advice = "apply what the same command prints with --print, or check --server"
+        advice = "apply what the same command prints with --print"
+        if lacking == rejected:  # such as after a change of the cluster's signing key
+            advice = f"check --server; or, for a new token, delete Secret {HOME}/{account.name} and repeat the command"
         raise Problem(Exit.FORBIDDEN, f"{account.name} {lacking}. No kubeconfig was stored. Next: {advice}")
     if account.name == READER:
         client.list(LEASE, HEARTBEATS[0].namespace, "", lambda _: None)
