@@ -86,7 +86,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
         environment = replace(environment, tools=_tools(stop))
-    if command.verb in (*SCOPES, WAIT):
+    if command.verb in ("preflight", *SCOPES, WAIT):
         environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
     result = run_step(command.verb, environment, parameters)
     if parameters.enforce and command.verb in (*SCOPES, WAIT) and result.exit is Exit.DONE and NODE_ID in os.environ:

@@ -7,6 +7,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING
 
+from guards.core.gate.conditions.heartbeats import heartbeats_to_succeed
 from guards.core.heartbeats import Heartbeats
 from guards.core.lease_state import LeaseState, figures, has_ended, is_under_way
 from guards.core.model import Snapshot
@@ -113,8 +114,10 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         ledger, holder = _peek(environment, parameters, poller) if leased else (LeaseState(), None)
         newer = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
         result = preflight(poll, ledger, newer, holder)
-        awaited = refused_too_soon(poll, ledger)
-        if result.exit is not Exit.REFUSED or not awaited:
+        awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
+        if result.decision is Decision.CONVERGED:
+            awaited = next((each.reason for each in heartbeats_to_succeed(poll)), None)
+        if not awaited:
             return _with_live_gate(environment, poll, result)
         if why := cannot_judge(poll):
             return Result(Exit.TIMED_OUT, why, Decision.REFUSED)

@@ -174,7 +174,8 @@ def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_work
     steps = {each["name"]: each["script"]["volumeMounts"] for each in exported["spec"]["templates"] if "script" in each}
     mounts = {name: [m["mountPath"] for m in each if SECRETS_FOLDER in m["mountPath"]] for name, each in steps.items()}
     both = [f"{SECRETS_FOLDER}/capi-rollout-kubeconfigs", f"{SECRETS_FOLDER}/token"]
-    assert {name: each for name, each in mounts.items() if each} == {"control-plane": both, "workers": both}
+    expected = {"preflight": both[:1], "control-plane": both, "workers": both}  # preflight reads the heartbeats
+    assert {name: each for name, each in mounts.items() if each} == expected
 
 
 def test_only_management_cluster_checks_add_rbac_and_it_is_read_only(tmp_path: Path) -> None:

@@ -145,3 +145,38 @@ def test_a_run_that_loses_the_api_during_a_control_plane_replacement_says_that_q
     run = cluster.run(controlPlaneTimeout="30m")
     assert (run.exit, cluster.removed) == (4, ["cp-1"])
     assert "etcd has probably lost quorum, so delete nothing" in run.sentence
+
+
+def at_rest(**options) -> Connected:
+    cluster = Connected(**options)
+    cluster.advance(60)
+    return cluster
+
+
+def test_a_run_with_nothing_to_roll_converges_after_one_heartbeat_of_every_node():
+    cluster = at_rest()
+    began, run = cluster.seconds, cluster.run()
+    assert (run.exit, run.sentence.partition(":")[0]) == (0, "converged")
+    assert 0 < cluster.seconds - began <= 15
+
+
+def test_a_run_with_nothing_to_roll_does_not_succeed_while_a_node_is_silent():
+    cluster = at_rest()
+    cluster.mute.add("w-3")
+    cluster.after(900, cluster.mute.clear)
+    run = cluster.run()
+    run.succeeded()
+    assert (cluster.seconds > 960, "Node w-3" in run.logged("heartbeat")) == (True, True)
+
+
+@pytest.mark.parametrize("changed", [("w",), ()], ids=["before a permit", "before success"])
+def test_a_long_hold_frees_the_fleet_slot_and_pages_on_time(changed):
+    cluster = at_rest(workers={"w": 1})
+    cluster.commit(*changed)
+    cluster.advance(3)
+    cluster.mute.add("cp-1")
+    cluster.after(1.5 * HOUR, cluster.mute.clear)
+    run = WatchedRun(cluster, queue=True, scope="workers", pollInterval="5m").execute()
+    run.succeeded()
+    assert [each.rule for each in run.suspensions] == ["heartbeat"]
+    assert len([each for each in pages(cluster) if "[heartbeat]" in each]) == 1

@@ -110,7 +110,7 @@ def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> 
     (wait,) = held(poll)
     assert lacks_heartbeat(wait)
     assert "no longer connected; next: capi-rollout connect --cluster homelab" in wait.text
-    assert "argo stop -n argo run-1; capi-rollout submit" in wait.text
+    assert "without heartbeats: capi-rollout stop --cluster homelab" in wait.text
 
 
 def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:

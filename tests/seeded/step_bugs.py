@@ -52,7 +52,7 @@ BUGS = (
         "tests/oracle/test_found.py::test_pod_restart_while_control_plane_is_paused_does_not_fail_run"),
     Bug("verdict-is-forgotten", "guards/steps.py", "return Result(Exit(last.exit), last.sentence, commands=last.commands) if again else None", "return None",
         "tests/oracle/test_found.py::test_restarted_pod_exits_with_the_result_that_the_killed_pod_had_stored_in_the_lease"),
-    Bug("refused-unseen", "guards/steps.py", "if result.exit is not Exit.REFUSED or not awaited:", "if True:",
+    Bug("refused-unseen", "guards/steps.py", "if not awaited:", "if True:",
         "tests/oracle/test_found.py::test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale"),
     Bug("write-tried-again", "guards/kube/api/calls.py",
         "answer = self._exchange(method, path, body, self.budget())", "answer = self.read(path, what, body=body)",

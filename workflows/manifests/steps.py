@@ -252,7 +252,7 @@ def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
     why, and the run can still replace a broken machine.
     """
     names = checks.secrets(site, of_checks=verb != "preflight")
-    if site.enforced and verb != "preflight":  # so that heartbeats need no new export after `connect`
+    if site.enforced:  # so that heartbeats need no new export after `connect`
         names = sorted({*names, KUBECONFIGS})
     return _numbered("checks", SECRETS_FOLDER, names)
 

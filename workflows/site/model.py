@@ -427,25 +427,17 @@ class Site(Part):
         """
         settings = (each for cluster in self.enforced for each in parse_canary(self._canary_of(cluster)).values())
         windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
-        may_last = self.has_checks or self.soaks or bool(self.preconditions.probes)
-        yields = bool(self.max_concurrent_clusters) and may_last
+        yields = bool(self.max_concurrent_clusters and self.enforced)
         return windows or yields or any(each.after_first_machine or each.before_workers for each in settings)
 
     @property
     def waits(self) -> bool:
         """Whether the config lets a run wait on purpose.
 
-        A run can wait for an approval, maintenance window, soak time, health check, precondition, hook or
-        `maxConcurrentClusters`. If it can, the steps enforce `argo.deadline` instead of Argo, because Argo would count
-        the waiting time too.
+        Any run can wait for `maxConcurrentClusters`, and any enforced one for heartbeats, because `connect` needs no
+        new export. Then the steps enforce `argo.deadline` instead of Argo, which would count the waiting time too.
         """
-        return (
-            bool(self.max_concurrent_clusters)
-            or self.suspends
-            or self.has_hooks
-            or bool(self.preconditions.probes and self.enforced)
-            or any(self._canary_of(each) or checks_of(self, each) for each in self.enforced)
-        )
+        return bool(self.max_concurrent_clusters or self.enforced)
 
     def parameters_of(self, namespace: str, name: str) -> dict[str, str]:
         """Return a cluster's default run parameters. An unlisted cluster gets the top-level ones."""

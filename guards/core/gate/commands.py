@@ -61,11 +61,6 @@ def resume(poll: Poll) -> str:
     return f"argo resume -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
 
 
-def stop(poll: Poll) -> str:
-    """Return the `argo stop` command for this Workflow."""
-    return f"argo stop -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
-
-
 def unmark_connected(poll: Poll) -> str:
     """Return the kubectl command that removes the mark of `connect`. It needs no workload API, and keeps the access."""
     cluster = poll.snapshot.cluster

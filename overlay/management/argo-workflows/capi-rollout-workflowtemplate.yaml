@@ -87,7 +87,7 @@ spec:
     - name: repairAfter
       description: "Enforce mode: how long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes."
       value: "10m"
-  activeDeadlineSeconds: 172800
+  activeDeadlineSeconds: 31536000
   hooks:
     exit:
       template: report
@@ -176,6 +176,8 @@ spec:
         value: "{{workflow.parameters.repairAfter}}"
       - name: siteValues
         value: &settings |
+          defaults:
+            deadline: "48h"
           default/homelab:
             enforce: "true"
             workerOrder: homelab-workers
@@ -247,11 +249,19 @@ spec:
       volumeMounts:
       - name: tmp
         mountPath: /tmp
+      - name: checks-1
+        mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs
+        readOnly: true
     volumes:
     - name: tmp
       emptyDir:
         medium: Memory
         sizeLimit: "16Mi"
+    - name: checks-1
+      secret:
+        defaultMode: 288
+        optional: true
+        secretName: capi-rollout-kubeconfigs
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false

@@ -93,10 +93,11 @@ def test_workflow_defaults_do_not_override_step_service_account_or_timeouts(
 
 
 @pytest.mark.parametrize(("argo", "seconds"), [({}, 2 * DAY), ({"deadline": "96h30m"}, 4 * DAY + 1800)])
-def test_argo_deadline_setting_determines_workflow_active_deadline_seconds(
+def test_argo_deadline_setting_determines_workflow_active_deadline_seconds_in_watch_mode(
     site: Site, argo: Spec, seconds: int
 ) -> None:
-    assert template.build(with_argo(site, **argo))["spec"]["activeDeadlineSeconds"] == seconds
+    watching = site.model_copy(update={"enforce": False})
+    assert template.build(with_argo(watching, **argo))["spec"]["activeDeadlineSeconds"] == seconds
 
 
 @pytest.mark.parametrize(

@@ -90,7 +90,8 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     `siteValues` holds the per-cluster and notification settings; see ./test_runs.py and ./test_notify.py.
     """
     own = {
-        "siteValues": 'default/homelab:\n  enforce: "true"\n  workerOrder: homelab-workers\n',
+        "siteValues": 'defaults:\n  deadline: "48h"\n'
+        'default/homelab:\n  enforce: "true"\n  workerOrder: homelab-workers\n',
         "contract": CONTRACT,
         "workflowName": "{{workflow.name}}",
         "workflowNamespace": "{{workflow.namespace}}",
@@ -190,11 +191,10 @@ def test_workflow_has_no_pod_disruption_budget_that_could_block_a_drain(template
     assert "podDisruptionBudget" not in template["spec"]
 
 
-def test_runs_have_one_week_ttl_two_day_deadline_and_no_early_pod_gc(template: Template) -> None:
+def test_runs_have_one_week_ttl_and_no_early_pod_gc(template: Template) -> None:
     spec = template["spec"]
     assert "strategy" not in spec.get("podGC", {})
     assert set(spec.get("ttlStrategy", {}).values()) == {604_800}
-    assert spec.get("activeDeadlineSeconds") == 172_800
 
 
 def test_runs_are_labelled_with_cluster_namespace_and_scope(template: Template) -> None:

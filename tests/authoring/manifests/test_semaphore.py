@@ -30,15 +30,13 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_suspended(
     scope: str, more: dict[str, Any]
 ) -> None:
-    """The variant with health checks also gets a wait step, because such a run can be suspended to release the
-    semaphore.
-    """
+    """Even the plainest variant gets a wait step, because it releases the semaphore while a heartbeat is missing."""
     limited = site(maxConcurrentClusters=3, **{"clusters": UNCHECKED} | more)
     spec = template.build(limited)["spec"]
     templates = {each["name"]: each for each in spec["templates"]}
     holder = templates[f"queue-{scope}"]
     assert calls(holder) == ["preflight", scope, "rounds"]
-    waits = ["waiting", f"roll-{scope}"] if more else []
+    waits = ["waiting", f"roll-{scope}"]
     assert calls(templates[f"roll-{scope}"]) == [holder["name"], scope, *waits], "watch mode and waits need no slot"
     assert "semaphores" not in spec["synchronization"]
     assert spec["activeDeadlineSeconds"] == 365 * 24 * 3600

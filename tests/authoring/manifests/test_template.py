@@ -99,7 +99,7 @@ def test_only_control_plane_and_workers_steps_get_remediator_account_and_talos_c
         "report": "capi-rollout-runner",
     }
     both = [secret, secret | {"secretName": "capi-rollout-kubeconfigs"}]
-    assert secrets == {"preflight": [], "control-plane": both, "workers": both, "report": []}
+    assert secrets == {"preflight": both[1:], "control-plane": both, "workers": both, "report": []}
 
 
 def test_max_remediations_is_zero_unless_remediation_is_enabled(template: Template, acting: Template) -> None:

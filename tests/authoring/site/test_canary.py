@@ -71,13 +71,12 @@ def test_pool_setting_overrides_cluster_and_cluster_overrides_top_level(tmp_path
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})
 
 
-def test_step_pods_enforce_the_run_deadline_instead_of_argo_if_a_soak_time_is_configured(
+def test_step_pods_enforce_the_run_deadline_instead_of_argo_in_enforce_mode(
     tmp_path: Path,
 ) -> None:
     plain = build(written(tmp_path, site="enforce: true"))
-    assert (plain["spec"]["activeDeadlineSeconds"], received(plain).deadline) == (48 * 3600, timedelta(0))
+    assert plain["spec"]["activeDeadlineSeconds"] == 365 * 24 * 3600, "it can wait for heartbeats"
+    assert received(plain).deadline == timedelta(hours=48)
     assert not can_suspend({"status": {"storedWorkflowTemplateSpec": plain["spec"]}})
     soaking = build(written(tmp_path, site="enforce: true", cluster="soak: 10m"))
-    assert soaking["spec"]["activeDeadlineSeconds"] == 365 * 24 * 3600
-    assert received(soaking).deadline == timedelta(hours=48)
     assert [each["name"] for each in soaking["spec"]["templates"]] == [t["name"] for t in plain["spec"]["templates"]]

@@ -41,6 +41,11 @@ def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
     return tuple(_waits(poll, None))
 
 
+def is_silent(poll: Poll) -> bool:
+    """Return whether success waits for more than the next renewal."""
+    return any(map(lacks_heartbeat, heartbeats_to_succeed(poll)))
+
+
 def lacks_heartbeat(wait: Wait) -> bool:
     """Return whether the wait is for a stale, missing or unreadable Lease, rather than for the next renewal."""
     return wait.rule == "heartbeat" and wait.key != ROUTINE
@@ -50,7 +55,7 @@ def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
     found, connect = poll.snapshot.heartbeats, commands.cli(poll, "connect")
     if found is None:
         if poll.memory.connected:
-            anew = f"{commands.stop(poll)}; {commands.cli(poll, 'submit')}"
+            anew = f"{commands.cli(poll, 'stop')}; {commands.submit(poll)}"
             reason = f"the cluster is no longer connected; next: {connect}; or, to roll without heartbeats: {anew}"
             yield Wait("heartbeat", reason, key=DISCONNECTED)
         return
