@@ -2,6 +2,7 @@
 
 from contextlib import nullcontext
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -135,6 +136,31 @@ def test_a_tie_names_the_annotation_that_ends_it(put):
     put("w-2")
     (wait,) = held(probed(w="old+broken old+broken old"))
     assert "annotate machine w-1 cluster.x-k8s.io/delete-machine=true" in wait.text
+
+
+def aged(days: int, states: str = OLD, *, order: str = "Oldest", apart: int = 30, at: int = 0) -> Poll:
+    """Return a poll `at` seconds after noon. Each worker is `apart` seconds older than the one before it."""
+    poll = make_poll(w=states, w_pool={"deletion_order": order}, **BOTH)
+    born = {f"w-{number}": NOON - timedelta(days, number * apart + at) for number in (1, 2, 3)}
+    machines = tuple(replace(m, created_at=born.get(m.name, m.created_at)) for m in poll.snapshot.machines)
+    return evaluated(replace(poll, snapshot=replace(poll.snapshot, machines=machines)))
+
+
+def test_data_on_any_worker_that_rounding_can_put_first_holds_the_pool(put):
+    """Priorities by age converge, so that after nine months the controller's choice changes by the minute."""
+    put("w-3")
+    polls = [aged(280, at=seconds) for seconds in range(0, 300, 10)]
+    assert {m.name for poll in polls for m in plan(poll)[0].removals[0].machines} >= {"w-1", "w-3"}
+    assert not any(map(permitted, polls))
+    assert permitted(aged(280, "old+marked old old"))
+
+
+@pytest.mark.parametrize(
+    ("days", "more"), [(200, {}), (400, {}), (280, {"order": "Random"}), (280, {"apart": 0})], ids=str
+)
+def test_data_on_a_later_worker_holds_nothing_if_the_order_is_certain(put, days, more):
+    put("w-2")
+    assert permitted(aged(days, **more))
 
 
 def test_a_remediation_does_not_delete_a_machine_with_data_even_in_a_pool_that_updates_in_place(put):

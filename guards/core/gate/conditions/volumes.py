@@ -6,7 +6,7 @@ from dataclasses import replace
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import living, may_swap
 from guards.core.gate.machines.removals import Loss, Removal, loss_of, removals
 from guards.core.gate.machines.tracking import never_ready
 from guards.core.model import Machine, Pool
@@ -56,7 +56,8 @@ def _could_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
         return going
     peers = [m for m in living(poll.snapshot.machines_in(pool)) if m.machine_set == removal.permit.uid]
     marked = all(m.goes_first for m in going)
-    return going + [m for m in peers if m not in going and (m.goes_first or not marked) and not is_ready(m)]
+    rivals = (m for m in peers if m not in going and (m.goes_first or not marked))
+    return going + [m for m in rivals if not is_ready(m) or any(may_swap(poll.snapshot, pool, m, g) for g in going)]
 
 
 def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
@@ -83,7 +84,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         text = each.text if failed else f"not checked: {each.text}"
         if each.machine not in ("", *(m.name for m in removal.machines)):
             first = "; ".join(commands.mark(poll, m.name) for m in removal.machines)
-            text += f"; the controller could pick {each.machine}, which is not Ready; to prevent that: {first}"
+            text += f"; the controller could pick {each.machine} instead; to prevent that: {first}"
         text += f"; {how_to_waive(each.rule, each.name)}, then: {restart}"
         wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
         yield replace(wait, urgent=failed and not (rebuilding and each.rule == "last-copy"))

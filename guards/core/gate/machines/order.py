@@ -6,6 +6,7 @@ in Cluster API.
 
 import math
 from collections.abc import Collection, Iterable
+from datetime import timedelta
 
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
@@ -23,6 +24,8 @@ MARGIN = 1e-9
 
 Priorities depend on a machine's age, and the controller computes them at a slightly different time.
 """
+ROUNDING, SATURATED = 1e-13, timedelta(days=380)
+"""The difference within which rounding decides between two priorities by age, and the age from which all are equal."""
 
 
 def pools_in_order(poll: Poll) -> list[Pool]:
@@ -61,6 +64,13 @@ def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine
     """
     rest = max((_priority(snapshot, pool, m) for m in machines if m.uid not in uids), default=-math.inf)
     return sum(_priority(snapshot, pool, m) > rest + MARGIN for m in machines if m.uid in uids)
+
+
+def may_swap(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
+    """Return whether two workers are so old that their order by age can change from one minute to the next."""
+    by_age = pool.deletion_order in ("Oldest", "Newest") and one.created_at != other.created_at and not one.goes_first
+    close = abs(_priority(snapshot, pool, one) - _priority(snapshot, pool, other)) < ROUNDING
+    return by_age and close and snapshot.server_time - max(one.created_at, other.created_at) < SATURATED
 
 
 def is_skipped(pool: Pool, machine: Machine) -> bool:
