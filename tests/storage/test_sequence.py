@@ -24,8 +24,9 @@ def node(uid: str, boot: str = "", ready: str = "True", since: float = 0, create
     def at(seconds: float) -> str:
         return f"{START + timedelta(seconds=seconds):%Y-%m-%dT%H:%M:%SZ}"
 
+    pressure = {"type": "MemoryPressure", "status": "False"}
     condition = {"type": "Ready", "status": ready, "lastTransitionTime": at(since)}
-    status = {"conditions": [condition], "nodeInfo": {"bootID": boot or f"boot of {uid}"}}
+    status = {"conditions": [pressure, condition], "nodeInfo": {"bootID": boot or f"boot of {uid}"}}
     return {"metadata": {"name": "host", "uid": uid, "creationTimestamp": at(created)}, "status": status}
 
 
@@ -74,6 +75,7 @@ class World:
         return START + timedelta(seconds=self.seconds)
 
     def get(self, kind, namespace, name):
+        assert name, "a GET without a name lists"
         if name not in self.nodes:
             raise NotFound(name)
         return self.nodes[name]
@@ -181,6 +183,13 @@ def test_nothing_is_discarded_while_the_old_node_runs(old, successor_node):
     World().before(host=old, other=node("new")).refuses("still runs", successor_node=successor_node)
 
 
+@pytest.mark.parametrize("unknown", [0, 1], ids=["before", "after"])
+def test_unknown_boot_id_is_no_proof_of_a_reboot(unknown):
+    states = [node("old"), node("old")]
+    del states[unknown]["status"]["nodeInfo"]
+    World(nodes={"host": states[0]}).before(host=states[1]).refuses("still runs")
+
+
 @pytest.mark.parametrize(
     ("old", "successor_node"),
     [(node("old", ready="Unknown"), "other"), (node("old", "2"), "host"), (node("third"), "other")],
@@ -233,6 +242,10 @@ def test_machine_without_data_costs_no_grace_period():
     assert (world.seconds, world.flagged) == (0, False)
 
 
+def test_machine_that_never_had_a_node_records_nothing():
+    assert json.loads(World().run(Phase.BEFORE_MACHINE, node=""))["record"] == {}
+
+
 @pytest.mark.parametrize("nodes", [{}, {"host": node("old", ready="Unknown")}], ids=["deleted", "dead"])
 def test_dead_node_is_recorded_and_discarded(nodes):
     world = World(nodes=nodes).before()
@@ -269,6 +282,19 @@ def test_missing_permission_ends_the_step_early_and_names_connect():
 def test_end_of_a_run_releases_a_machine_that_was_prepared_but_did_not_go():
     world = World(KEPT).before()
     world.run(Phase.AFTER_ROLLOUT, machine="", node="")
+    assert not world.flagged
+
+
+@pytest.mark.parametrize(("returns", "outage_ends"), [(0, 600), (895, 915)], ids=["early", "at the last moment"])
+def test_release_outlasts_an_outage(returns, outage_ends):
+    def release(call, record):
+        if world.seconds < outage_ends:
+            raise Unreachable("timeout")
+        return World.release(world, call, record)
+
+    world = World(KEPT).before()
+    world.await_return, world.release = lambda *_: world.sleep(returns), release
+    world.after()
     assert not world.flagged
 
 

@@ -47,6 +47,11 @@ def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_nod
     assert all(text in each.text and "kubectl -n db" in each.text for each in last)
 
 
+def test_the_instances_of_another_cluster_are_no_copies() -> None:
+    world = World().cluster("w1").cluster("w2", "w3", name="other")
+    assert [each.name for each in copies(world).last] == ["db/pg-1"]
+
+
 def test_a_single_instance_on_network_storage_is_no_last_copy() -> None:
     world = World().cluster("w1")
     for claim in ("pg-1", "pg-1-wal"):

@@ -87,6 +87,10 @@ def lose_the_primary_meanwhile(world: World) -> None:
     world.while_sleeping = lambda: world.pod("pg-1", "w1")
 
 
+def empty_the_primarys_lease_meanwhile(world: World) -> None:
+    world.while_sleeping = world.objects["leases", "w1"]["spec"].clear
+
+
 DOUBTS: dict[str, tuple[Callable[[World], object], str]] = {
     "PostgreSQL runs": (lambda w: w.pod("pg-2", "w2", state={"running": {}}, started=True), "is running"),
     "a container runs": (lambda w: w.pod("pg-2", "w2", state={"running": {}}), "is running"),
@@ -94,6 +98,7 @@ DOUBTS: dict[str, tuple[Callable[[World], object], str]] = {
     "it answers but lags": (answering, "is running"),
     "it is Ready on a Node that is not": (lambda w: w.pod("pg-2", "w2", is_ready=True), "is running"),
     "it is primary": (lambda w: w.status(currentPrimary="pg-2", targetPrimary="pg-2"), "is the primary"),
+    "it is still primary": (lambda w: w.status(currentPrimary="pg-2", targetPrimary="pg-3"), "is the primary"),
     "it is to be primary": (lambda w: w.status(targetPrimary="pg-2"), "is the primary"),
     "a failover is pending": (lambda w: w.status(targetPrimary="pending"), "changing its primary"),
     "a switchover is ending": (lambda w: w.status(phase="Switchover in progress"), "changing its primary"),
@@ -102,6 +107,7 @@ DOUBTS: dict[str, tuple[Callable[[World], object], str]] = {
     "the primary's claim is going": (lambda w: w.remove(CLAIMS, "pg-1"), "no Ready primary"),
     "the primary's Node is silent": (lambda w: w.silent.add("w1"), "no heartbeat"),
     "the primary's Node has no Lease": (lambda w: w.objects.pop(("leases", "w1")), "no heartbeat"),
+    "the primary's Lease is emptied": (empty_the_primarys_lease_meanwhile, "no heartbeat"),
     "the primary fails during the wait": (lose_the_primary_meanwhile, "no Ready primary"),
     "the Cluster is hibernated": (World.hibernate, "no Ready primary"),
     "the Cluster is gone": (lambda w: w.objects.pop(("clusters", "pg")), "no longer exists"),
@@ -178,15 +184,52 @@ def test_an_object_that_changed_after_the_evidence_is_not_deleted() -> None:
     assert world.deleted == []
 
 
-@pytest.mark.parametrize(("instance", "node", "is_ready"), [("pg-2", "w2", True), ("pg-1", "w1", False)])
-def test_a_working_pod_that_alone_keeps_its_deleted_claims_stays(instance: str, node: str, is_ready: bool) -> None:
+def kept_by_its_pod(*, is_ready: bool = False) -> tuple[World, Record]:
+    """Delete the claims of pg-2 while its pod is scheduled."""
     world = World().cluster("w1", "w2", "w3")
-    record = steps.record(world.call(node))
-    world.pod(instance, node, is_ready=is_ready)
-    for claim in (instance, f"{instance}-wal"):
+    record = steps.record(world.call())
+    world.pod("pg-2", "w2", is_ready=is_ready)
+    for claim in ("pg-2", "pg-2-wal"):
         world.remove(CLAIMS, claim)
+    return world, record
+
+
+@pytest.mark.parametrize("role", ["", "currentPrimary", "targetPrimary"])
+def test_a_working_pod_that_alone_keeps_its_deleted_claims_stays(role: str) -> None:
+    world, record = kept_by_its_pod(is_ready=not role)
+    world.status(**{role: "pg-2"} if role else {})
     with pytest.raises(Refused, match="Back it up"):
-        steps.discard(world.call(node), record)
+        steps.discard(world.call(), record)
+
+
+@pytest.mark.parametrize("change", [lambda _: None, lambda w: w.objects.pop(("clusters", "pg"))])
+def test_a_dead_pod_that_keeps_its_deleted_claims_goes(change: Callable[[World], object]) -> None:
+    world, record = kept_by_its_pod()
+    change(world)
+    discard(world.call(), record)
+    assert world.deleted == EVERYTHING[2:]
+
+
+def test_a_pod_that_is_slow_to_end_holds_the_step_and_is_not_deleted_again() -> None:
+    world, record = kept_by_its_pod()
+    world.objects["pods", "pg-2"]["metadata"]["deletionTimestamp"] = "2026-06-01T00:00:00Z"
+    with pytest.raises(Refused, match="claim db/pg-2 is still being deleted"):
+        steps.discard(world.call(), record)
+
+
+def test_two_instances_on_one_node_go_with_their_tablespaces_even_without_a_pod() -> None:
+    world = World().cluster("w1", "w2", "w2")
+    world.claim("pg-3-tbs-a", {"local": {}} | on("w2"), world.owned("pg-3"))
+    record = replaced(world)[1]
+    world.remove("pods", "pg-3")
+    discard(world.call(), record)
+    assert [name for _, name in world.objects if "pg-" in name] == [
+        "pg-1",
+        "pv-pg-1",
+        "pg-1-wal",
+        "pv-pg-1-wal",
+        "pg-1",
+    ]
 
 
 def test_claims_that_a_person_has_detached_keep_their_volumes() -> None:
@@ -198,13 +241,23 @@ def test_claims_that_a_person_has_detached_keep_their_volumes() -> None:
         steps.discard(world.call(), record)
 
 
-def test_a_volume_that_another_claim_has_taken_stays() -> None:
+@pytest.mark.parametrize(
+    ("change", "goes"),
+    [
+        (lambda volume: volume["spec"].pop("claimRef"), True),
+        (lambda volume: volume["spec"]["claimRef"].update(uid="other"), False),
+        (lambda volume: volume.update(spec={"claimRef": {"name": "other", "uid": "other"}}, status={}), False),
+        (lambda volume: volume["metadata"].update(deletionTimestamp="2026-06-01T00:00:00Z"), False),
+    ],
+    ids=["made available", "released by another claim", "bound to another claim", "going already"],
+)
+def test_a_released_volume_goes_unless_another_claim_has_taken_it(change: Callable, goes: bool) -> None:
     world, record = replaced()
     for action in steps.discard(world.call(), record):
         action.apply()
-    world.objects[VOLUMES, "pv-pg-2"]["spec"]["claimRef"]["uid"] = "other"
+    change(world.objects[VOLUMES, "pv-pg-2"])
     discard(world.call(), record)
-    assert world.deleted == [*INSTANCE, f"{VOLUMES}/pv-pg-2-wal"]
+    assert world.deleted == (EVERYTHING if goes else [*INSTANCE, f"{VOLUMES}/pv-pg-2-wal"])
 
 
 @pytest.mark.parametrize("record", [{"claims": ["uid-1"]}, {"instances": [{"instance": "pg-2"}]}])
