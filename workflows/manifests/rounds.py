@@ -75,7 +75,8 @@ def _machine(site: Site, found: list[str]) -> Steps:
         """
         call = output_of(after, phase.template)
         if phase in _BEFORE:
-            call = f"steps['{after}']?.status == 'Succeeded' ? ({call}) : inputs.parameters['{phase.template}']"
+            # Argo first tries the expression before any step has run. With `?.status`, that try would succeed.
+            call = f"steps['{after}'].status == 'Succeeded' ? ({call}) : inputs.parameters['{phase.template}']"
             call = call if site.has_checks else f"inputs.parameters['{phase.template}']"
         if phase in phases:
             Step(
