@@ -77,7 +77,7 @@ def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
     operations: list[Object] = []
     for disk in disks:
         spec = disk.spec | {"allowScheduling": old.by_uuid[disk.uuid].schedulable, "evictionRequested": False}
-        operations += [{"op": "remove", "path": _pointer(disk.name)}, _set(_pointer(_name(disk.uuid)), spec)]
+        operations += [{"op": "remove", "path": _pointer(disk.name)}, _set(_pointer(_name(node, disk.uuid)), spec)]
     return _patch(f"replace {_named(node, disks)}", node, disks, operations)
 
 
@@ -86,7 +86,7 @@ def inherit(node: Node, old: Recorded) -> Patch:
     by_path = {each.path: each for each in node.disks}
     disks = {each.name: each.spec for each in node.disks}
     for disk in old.disks:
-        name, spec = _name(disk.uuid), disk.spec
+        name, spec = _name(node, disk.uuid), disk.spec
         if same := by_path.get(path_of(spec)):
             tags = sorted({*(same.spec.get("tags") or ()), *spec.get("tags", ())})
             name, spec = same.name, same.spec | spec | {"path": same.spec["path"], "tags": tags}
@@ -122,8 +122,12 @@ def _escaped(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
-def _name(old_uuid: str) -> str:
-    return f"disk-{old_uuid[:8]}"
+def _name(node: Node, old_uuid: str) -> str:
+    """Return a disk name that the Node does not use. A disk that survived a move is named after its own UUID."""
+    name = f"disk-{old_uuid[:8]}"
+    while any(each.name == name for each in node.disks):
+        name += "-new"
+    return name
 
 
 def _named(node: Node, disks: list[Disk]) -> str:

@@ -97,3 +97,14 @@ def test_compute_only_node_holds_nothing() -> None:
     record = world.replace("w9")
     steps.await_return(world.call(), record)
     assert (record["disks"], world.writes) == ([], [])
+
+
+def test_disk_that_moved_to_a_new_node_name_can_be_replaced_when_it_is_lost_later(world: World) -> None:
+    # It was inherited under a name that derives from its own UUID, and Longhorn remembers the UUID of each name.
+    world.add_disk("w1", FAST, name=f"disk-{world.media['w1'][FAST][:8]}")
+    record = world.replace(keep=[DEFAULT])
+
+    world.type(world.refusal(record))
+
+    steps.await_return(world.call(), record)
+    assert set(world.disks("w1")) == {DEFAULT, FAST}
