@@ -23,7 +23,10 @@ class Storage(Part):
     """
 
     kind: Annotated[str, Field(pattern=STORAGE_KIND)]
-    """`rook`, `longhorn` or `cloudnativepg`. Longhorn was never tested with attached volumes."""
+    """`rook`, `longhorn` or `cloudnativepg`.
+
+    Longhorn was tried once with its controllers and webhooks; no volume was ever attached or rebuilt.
+    """
     disks: Annotated[str, Field(pattern=DISKS)]
     """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.
     With `kept`, nothing is destroyed, and the rollout waits for them to return.
