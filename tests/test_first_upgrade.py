@@ -36,3 +36,7 @@ def test_snapshot_claim_is_bound_to_a_volume_outside_the_cluster() -> None:
     assert (claim["spec"]["volumeName"], claim["spec"]["storageClassName"]) == (volume["metadata"]["name"], "")
     assert "nfs" in volume["spec"]
     assert f'claim_name="{claim["metadata"]["name"]}"' in HOOK
+
+
+def test_tutorials_config_keeps_the_hold_on_local_volumes_that_init_enables() -> None:
+    assert yaml.safe_load(CONFIG)["preconditions"]["localVolumes"] is True
