@@ -191,7 +191,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
         "WorkflowTemplate argo/capi-rollout-orchestrator",
         "kubectl apply -k overlay/management/argo-workflows",
     ),
-    "another release": ("template", another_release, "another release", "capi-rollout export"),
+    "another release": ("template", another_release, "another rollout.yaml or another release", "capi-rollout export"),
     "no such image": ("image", no_such_image, "ImagePullBackOff: Back-off pulling image", "describe pod capi-homelab"),
     "no sensor": (
         "trigger",

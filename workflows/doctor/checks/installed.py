@@ -52,7 +52,7 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
     found, exported = (hooks.without_code(facts.site, each) for each in (found, exported))
     if _parameters(found) != _parameters(exported):
         yield bad(
-            f"{describe(found)} has different parameters: it is from another release",
+            f"{describe(found)} has different parameters: it is from another rollout.yaml or another release",
             f"capi-rollout export && {APPLY}",
         )
         return
