@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import tempfile
+import threading
 from pathlib import Path
 from string import Template
 
@@ -59,6 +60,7 @@ def remove(name: str) -> None:
     gate = [each for each in kube.kubectl("get", policies, "-o", "name").split() if each.endswith(f".{name}")]
     if gate:
         kube.kubectl("delete", *gate)
+        threading.Event().wait(5)  # the API server enforces deleted policies for up to a second more
     shutil.rmtree(folder(name), ignore_errors=True)
     kube.kubectl("-n", name, "delete", "cluster", name, "--ignore-not-found", "--timeout=10m")
     kube.kubectl("delete", "namespace", name, "--ignore-not-found", "--timeout=5m")
