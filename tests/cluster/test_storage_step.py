@@ -29,7 +29,7 @@ from workflows.manifests import hooks
 from workflows.site.hooks import HOOK_ACCOUNT
 from workflows.site.storage import entries_of
 
-pytestmark = [pytest.mark.cluster("pods"), pytest.mark.deep]
+pytestmark = pytest.mark.cluster("pods")
 RBAC = "rbac.authorization.k8s.io"
 
 

@@ -55,7 +55,10 @@ def told(lab: Lab, run: Run, phase: str, times: int = 1) -> Object:
 
 
 def test_hooks_run_before_and_after_each_machine(new_lab: NewLab) -> None:
-    lab = new_lab({CP: 1, WEB: 2}, settings=hooks() | {"soak": "5s"})
+    """A check with a `stableFor` makes the before hooks get their values from a stage, as a storage step does."""
+    objects = {"cluster": "management", "apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "Cluster"}
+    check = {"name": "exists", "stableFor": "10s", "objects": objects | {"expression": "has(object.spec)"}}
+    lab = new_lab({CP: 1, WEB: 2}, settings=hooks() | {"soak": "5s", "checks": [check]})
     lab.commit(1, WEB)
     run = lab.submit("workers")
     told(lab, run, "beforeMachine", 2)

@@ -9,7 +9,7 @@ from guards.shared.workload_access import KUBECONFIGS, LOCAL_VOLUMES
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
 from tests.storage.cloudnativepg.world import on
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
+pytestmark = pytest.mark.cluster("capi")
 
 
 def connect(lab: Lab) -> None:
