@@ -59,7 +59,7 @@ def _uncovered(context: Context) -> list[LastCopy] | str:
     if isinstance(volumes := from_workload(context, KUBECONFIGS, read_local_volumes), str):
         return volumes
     covered = {claim for system in found for claim in system.covered}
-    fix = "move its data, or add the entry for its storage system (docs/storage.md)"
+    fix = "move its data, or add the entry for its storage system and connect again (docs/storage.md)"
     return [
         LastCopy(node, claim, f"claim {claim} is on a disk of Node {node}, and no storage entry covers it; {fix}")
         for node, claim in ((each.node, each.volume.claim) for each in volumes)

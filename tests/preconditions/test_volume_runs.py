@@ -5,14 +5,17 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.verdict import Finding, Wait
 from tests.gate.harness import CP, W
 from tests.hooks.argo import BEFORE
+from tests.permits.polls import make_poll
 from tests.preconditions.served import ProbingWithHooks
 from tests.preconditions.test_plan_agrees import Live
 from tests.preconditions.test_volumes import serve
 from tests.status.world import parameters, reader
 from tests.storage.cloudnativepg.world import CLAIMS, World, on
 from workflows.live.mode import Mode
+from workflows.live.waits import wait_insight
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import of_cluster
 
@@ -38,6 +41,20 @@ def test_a_run_replaces_the_machines_before_the_held_one_and_the_printed_way_out
     lab.stop_run()
     lab.run(waive=waiver, **ON).succeeded()
     assert lab.removed == CP + W
+
+
+def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch):
+    with_volumes(monkeypatch, "w-1")
+    lab = Live("w")
+    lab.run(600, scope="workers", **ON)
+    (page,) = lab.urgent
+    assert re.search(r"submit .*--scope workers", page.text)
+    wait = Wait("local-volume", page.text, urgent=True)
+    poll = make_poll()
+    poll = replace(poll, memory=replace(poll.memory, waits=(wait,)))
+    first, *others = wait_insight(poll, Finding(wait.rule, wait.text, wait.pool)).steps
+    assert not first.last_resort
+    assert [each.last_resort for each in others if "preconditions.waive" in each.text] == [True]
 
 
 def test_no_hook_prepares_a_held_machine_and_the_run_continues_once_the_claim_is_gone(monkeypatch):
