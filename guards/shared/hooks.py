@@ -47,6 +47,11 @@ VALUES = {
     "outcome": "`afterRollout`: `succeeded`, `failed`, `stopped` or `superseded`.",
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
+DRY_RUN = "dry_run"
+"""The further value of a hook with `drill: true`: `true` in a drill, and empty in a run.
+
+It is not in VALUES, because other hooks may have a parameter or a `with` key of this name.
+"""
 ENTRY, GONE_AT, SKIP = "storage_entry", "gone_at", "skip_command"
 """The further values of a storage step: its entry, when the Machine was seen gone, and the command that skips it."""
 

@@ -45,7 +45,7 @@ class Loader:
         if not (isinstance(found, Script) and callable(found.source)):
             return _built(found), None
         function, script = found.source, copy(found)
-        script.source = program(function, hook.with_)
+        script.source = program(function, hook.with_, hook.values)
         if isinstance(script.constructor, RunnerScriptConstructor):
             script.args = None
         script.constructor = InlineScriptConstructor()

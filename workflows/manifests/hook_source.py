@@ -14,7 +14,7 @@ from contextlib import suppress
 from types import CodeType, NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
-from guards.shared.hooks import VALUES
+from guards.shared.hooks import DRY_RUN, VALUES
 from workflows.yamls.hints import did_you_mean
 
 VARIABLE = "ROLLOUT_VALUES"
@@ -60,7 +60,7 @@ class Unusable(Exception):
         super().__init__(f"{cause}. Nothing was written. Next: {advice}")
 
 
-def require_known(parameters: Mapping[str, bool], constants: Collection[str]) -> None:
+def require_known(parameters: Mapping[str, bool], constants: Collection[str], values: Collection[str] = VALUES) -> None:
     """Raise Unusable if a hook function's parameters do not match the values that it would receive.
 
     Each key under `with` in the hook's config must be a parameter of the function. A parameter that receives no value
@@ -68,7 +68,7 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str]) ->
 
     `parameters` maps each parameter name to whether it is required. `constants` holds the keys under `with`.
     """
-    unset = [name for name in parameters if name not in (*VALUES, *constants)]
+    unset = [name for name in parameters if name not in (*values, *constants)]
     for key in constants:
         if key not in parameters:
             hint = did_you_mean(key, unset).rstrip("?")
@@ -87,7 +87,7 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str]) ->
             )
 
 
-def program(function: Callable[..., Any], constants: Mapping[str, str]) -> str:
+def program(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str] = VALUES) -> str:
     """Return a Python program that calls the function and prints what it returns. Raises Unusable."""
     function = inspect.unwrap(function)
     text, node = _definition(function)
@@ -96,7 +96,7 @@ def program(function: Callable[..., Any], constants: Mapping[str, str]) -> str:
             f"it uses {', '.join(outside)} from outside the function, but only the function is exported",
             "move the imports and definitions into the function, or pass constants in `with`",
         )
-    lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants))
+    lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants, values))
     run = _RUN.format(
         variable=VARIABLE,
         redirect=_REDIRECT if _returns_a_value(node) else "",
@@ -150,12 +150,12 @@ def _outside_names(function: Callable[..., Any], code: CodeType) -> set[str]:
     return (used & known).union(*inner)
 
 
-def _arguments(function: Callable[..., Any], constants: Mapping[str, str]) -> Iterator[str]:
+def _arguments(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> Iterator[str]:
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
             raise Unusable(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
-        given = name in (*VALUES, *constants) or parameter.kind is parameter.VAR_KEYWORD
+        given = name in (*values, *constants) or parameter.kind is parameter.VAR_KEYWORD
         if given and not _is_text(parameter.annotation, function.__globals__):
             seen = inspect.formatannotation(parameter.annotation)
             raise Unusable(
@@ -163,6 +163,8 @@ def _arguments(function: Callable[..., Any], constants: Mapping[str, str]) -> It
                 "annotate it as str, and convert it inside the function",
             )
     yield from (f'{name}=values["{name}"]' for name in VALUES if accepts(function, name))
+    if DRY_RUN in values:  # a run's call does not have it
+        yield f'{DRY_RUN}=values.get("{DRY_RUN}", "")'
     for name, text in constants.items():
         if accepts(function, name):
             yield f"{name}={text!a}" if name in parameters else f"**{{{name!a}: {text!a}}}"

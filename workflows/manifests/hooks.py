@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 
 from guards.shared.durations import format_duration
-from guards.shared.hooks import CALL, VALUES, Phase
+from guards.shared.hooks import CALL, DRY_RUN, Phase
 from guards.shared.stages import REFERENCED
 from workflows.manifests import storage
 from workflows.manifests.hook_access import with_kubeconfig
@@ -115,7 +115,7 @@ def _step(hook: Hook, template: Manifest) -> Manifest:
     step's `when` condition.
     """
     own = f"{_CALLS}['{hook.name}']"
-    known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in VALUES}
+    known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in hook.values}
     known |= {ENCODED: f"{{{{=toBase64(toJson({own}))}}}}"} | hook.with_
     given = {each["name"]: known[each["name"]] for each in _parameters(template) if each["name"] in known}
     return {
@@ -201,7 +201,7 @@ def _reference(phase: Phase, hook: Hook) -> Manifest:
 def _container(hook: Hook) -> Manifest:
     assert hook.container
     container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
-    names = [*VALUES, *hook.with_]
+    names = [*hook.values, *hook.with_]
     env = {f"ROLLOUT_{name.upper().replace('-', '_')}": _input(name) for name in names} | {VARIABLE: _input(ENCODED)}
     container["env"] = [*_pairs(env), *container.get("env", [])]
     return {"inputs": _inputs([*names, ENCODED]), "container": container}
@@ -217,7 +217,12 @@ def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     if function:
         parameters |= {name: False for name in hook.with_ if accepts(function, name)}
         parameters |= parameters_of(function)
-    require_known(parameters, hook.with_)
+    if hook.drill and DRY_RUN not in parameters:
+        advice = f"add the parameter {DRY_RUN} and change nothing unless it is empty, or remove the key"
+        raise Unusable(f"it has `drill: true` but no parameter {DRY_RUN}, so a drill would do its real work", advice)
+    if parameters.get(DRY_RUN) and DRY_RUN not in (*hook.values, *hook.with_):
+        raise Unusable(f"it requires {DRY_RUN}, which only a hook with `drill: true` gets", "set that key")
+    require_known(parameters, hook.with_, hook.values)
     if function:
         added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
         template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}

@@ -11,7 +11,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
 
 from guards.shared.durations import parse_duration
-from guards.shared.hooks import VALUES, Phase
+from guards.shared.hooks import DRY_RUN, VALUES, Phase
 from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Duration, Name, Part
 from workflows.site.pods import ObjectName
 from workflows.site.workload_rules import WorkloadRule
@@ -154,6 +154,8 @@ class Hook(Part):
     """
     retries: Annotated[int, Field(ge=0, le=20)] = 2
     """Number of times to retry the hook after a failure, a timeout or a lost pod."""
+    drill: bool = False
+    """Let a drill call the hook. It must take the value `dry_run`, and change nothing unless that is empty."""
 
     @model_validator(mode="after")
     def _is_consistent(self) -> "Hook":
@@ -167,7 +169,16 @@ class Hook(Part):
             raise ValueError("workloadRules cannot apply to a templateRef; mount a kubeconfig in that template")
         if self.workload_rules and self.container and any(each.name == "KUBECONFIG" for each in self.container.env):
             raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
+        if self.drill and self.template_ref:
+            raise ValueError("drill cannot apply to a templateRef, which a drill never starts; remove the key")
+        if self.drill and any(key.lower().replace("-", "_") == DRY_RUN for key in self.with_):
+            raise ValueError(f"drill provides {DRY_RUN}; remove it from `with`")
         return self
+
+    @property
+    def values(self) -> tuple[str, ...]:
+        """The names of the values that the hook may declare."""
+        return (*VALUES, DRY_RUN) if self.drill else tuple(VALUES)
 
     @property
     def account(self) -> str:
