@@ -1,0 +1,113 @@
+"""The input of the rules: what a command knows about the machine that a pool would create next."""
+
+from collections.abc import Callable, Hashable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import yaml
+
+from guards.core.model import Pool
+from guards.core.preconditions.images import Image, Problem
+from guards.shared.located import Node, Place, written
+from guards.talos.versions import Minor
+
+if TYPE_CHECKING:
+    from guards.talos.talosctl import Talosctl
+
+T = TypeVar("T")
+
+NOWHERE = Place("", 0)
+"""The location of a value that was not read from a file."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Part:
+    """An object that shapes a new machine. Its spec can contain secrets."""
+
+    kind: str
+    name: str
+    spec: Node
+    """What applies to one machine: a template's `spec.template.spec`, a control plane's bootstrap configuration, or the
+    `spec` of any other object.
+    """
+    certain: bool = True
+    """False for a Server that the pool may or may not be given."""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
+
+
+class NotYaml(ValueError):
+    """A patch cannot be parsed. The message completes "the patch ..." and quotes nothing of it."""
+
+    def __init__(self, text: str, place: Place) -> None:
+        super().__init__(text)
+        self.place = place
+
+
+def parsed(text: Node) -> list[Node]:
+    """Return the YAML documents in a string, all with the string's location. Raises NotYaml."""
+    try:
+        return [written(each, text.place) for each in yaml.safe_load_all(text.value) if each is not None]
+    except (yaml.YAMLError, RecursionError, ValueError):  # its message quotes the line
+        raise NotYaml("is not YAML", text.place) from None
+
+
+@dataclass(frozen=True, slots=True)
+class Means:
+    """What a command can do beyond reading the objects. A rule that lacks its means reports "not checked"."""
+
+    documents: Callable[[Node], list[Node]] = parsed
+    """Parses a patch. Commands that read files supply one that keeps the lines."""
+    talosctl: "Callable[[], Talosctl] | None" = None
+    """Returns talosctl, or raises Unavailable."""
+    look_up: Callable[[Image], Problem | None] | None = None
+    """Returns None if the image exists."""
+    kept: dict[Any, Any] = field(default_factory=dict)
+    """A cache for slow results. It outlives a Successor, so a key must include all that the result depends on."""
+
+
+@dataclass(frozen=True, repr=False)
+class Successor:
+    """A pool's next machine. None always means that the command does not have that input."""
+
+    pool: Part
+    is_control_plane: bool
+    version: Node
+    """The Kubernetes version. Its text is empty if the pool sets none."""
+    bootstrap_kind: str = ""
+    """`TalosConfig`, `KubeadmConfig` or another kind. Empty if it is unknown."""
+    bootstrap: Part | None = None
+    """The bootstrap template, or for a control plane the object itself."""
+    infrastructure_kind: str = ""
+    """The kind of the machine template, which is known even if the template is not at hand."""
+    infrastructure: Part | None = None
+    server_class: Part | None = None
+    servers: tuple[Part, ...] | None = None
+    """The Sidero Servers that the pool may be given."""
+    network: Node | None = None
+    """The Cluster's `spec.clusterNetwork`."""
+    provider: str = ""
+    """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
+    provider_talos: Minor | None = None
+    """The Talos version that the installed bootstrap provider is built on."""
+    workers: Pool | None = None
+    """For a MachineDeployment, the facts that Cluster API's version checks read."""
+    control_plane: "Successor | None" = None
+    """For a MachineDeployment, the next machine of its cluster's control plane."""
+    before: "Successor | None" = None
+    """The same pool before the change."""
+    means: Means = field(default_factory=Means)
+    _results: dict[Hashable, Any] = field(default_factory=dict, init=False, compare=False)
+
+    @property
+    def talos(self) -> Part | None:
+        """The TalosConfig, if the pool has one and it is at hand."""
+        return self.bootstrap if self.bootstrap_kind == "TalosConfig" else None
+
+    def once(self, derive: Callable[["Successor"], T]) -> T:
+        """Return `derive(self)`, computed once for all rules."""
+        if derive not in self._results:
+            self._results[derive] = derive(self)
+        found: T = self._results[derive]
+        return found

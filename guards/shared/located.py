@@ -1,0 +1,102 @@
+"""YAML nodes that carry their file and line. Nodes are immutable: a patch creates new ones."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from operator import is_
+from typing import Any
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Place:
+    path: str
+    line: int
+    """The line number, starting at 1."""
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A YAML value with its source location: that of its key, its list item or the start of its document."""
+
+    value: Any
+    """A scalar, or dict[str, Node], or list[Node]."""
+    place: Place
+    style: str = ""
+    """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
+    typed: str = field(default="", compare=False)
+    """The original text of an unquoted boolean or number, such as `off` or `1.10`. Empty for other values."""
+    tag: str = field(default="", compare=False)
+    """A scalar's local tag, such as `!` or `!secret`, which is not part of its value. Empty if there is none."""
+
+    @property
+    def block(self) -> bool:
+        """Return whether this is a block scalar, whose text starts on the line after its key."""
+        return self.style in ("|", ">")
+
+    @property
+    def quoted(self) -> bool:
+        return self.style in ("'", '"')
+
+    def at(self, *path: str | int) -> "Node | None":
+        """Return the node at the path, or None if it is absent or null."""
+        here, rest = self.nearest(*path)
+        return None if rest or here.value is None else here
+
+    def nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
+        """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
+        here = self
+        for done, key in enumerate(path):
+            below = _child(here.value, key)
+            if below is None:
+                return here, path[done:]
+            here = below
+        return here, ()
+
+    def text(self, *path: str | int) -> str:
+        """Return the scalar at the path as a string. Empty if it is absent or not a scalar."""
+        found = self.at(*path)
+        return "" if found is None or isinstance(found.value, dict | list) else str(found.value)
+
+    def entries(self, *path: str | int) -> dict[str, "Node"]:
+        """Return the mapping at the path. Empty if it is absent or not a mapping."""
+        found = self.at(*path)
+        return found.value if found and isinstance(found.value, dict) else {}
+
+    def items(self, *path: str | int) -> list["Node"]:
+        """Return the list at the path. Empty if it is absent or not a list."""
+        found = self.at(*path)
+        return found.value if found and isinstance(found.value, list) else []
+
+    def plain(self) -> Any:
+        """Return the value as plain Python data, without source locations."""
+        if isinstance(self.value, dict):
+            return {key: node.plain() for key, node in self.value.items()}
+        return [node.plain() for node in self.value] if isinstance(self.value, list) else self.value
+
+    def scalars(self, change: Callable[["Node"], "Node"]) -> "Node":
+        """Return a copy with `change` applied to every scalar, or this node if nothing changed."""
+        if isinstance(self.value, dict):
+            content: Any = {key: node.scalars(change) for key, node in self.value.items()}
+            same = all(map(is_, content.values(), self.value.values()))
+        elif isinstance(self.value, list):
+            content = [node.scalars(change) for node in self.value]
+            same = all(map(is_, content, self.value))
+        else:
+            return change(self)
+        return self if same else Node(content, self.place)
+
+
+def _child(value: Any, key: str | int) -> Node | None:
+    if isinstance(value, dict):
+        found: Node | None = value.get(key)
+        return found
+    if isinstance(value, list) and isinstance(key, int) and 0 <= key < len(value):
+        item: Node = value[key]
+        return item
+    return None
+
+
+def written(content: Any, place: Place) -> Node:
+    """Convert plain data to nodes that all have the same source location."""
+    if isinstance(content, dict):
+        return Node({key: written(value, place) for key, value in content.items()}, place)
+    return Node([written(value, place) for value in content] if isinstance(content, list) else content, place)
