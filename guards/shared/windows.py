@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, tzinfo
 from itertools import takewhile
-from zoneinfo import ZoneInfo
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from guards.shared.durations import parse_duration
 
@@ -41,7 +41,7 @@ class Window:
 
         Raise ZoneInfoNotFoundError if the time zone is unknown.
         """
-        zone = _zone(self.zone)
+        zone = time_zone(self.zone)
         today = now.astimezone(zone).date()
         begins = (datetime.combine(today + timedelta(days=n), self.start, zone) for n in range(-7, 15))
         for begin in begins:
@@ -50,8 +50,12 @@ class Window:
                 yield begin, end
 
 
-def _zone(name: str) -> tzinfo:
-    return UTC if name == "UTC" else ZoneInfo(name)
+def time_zone(name: str) -> tzinfo:
+    """Return the time zone of this name. Raises ZoneInfoNotFoundError."""
+    try:
+        return UTC if name == "UTC" else ZoneInfo(name)
+    except (OSError, ValueError) as error:  # a folder of the database, a file that is no zone, or a malformed path
+        raise ZoneInfoNotFoundError(f"No time zone found with key {name}") from error
 
 
 def _later(begin: datetime, time: timedelta) -> datetime:

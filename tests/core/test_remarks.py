@@ -106,5 +106,6 @@ def test_rollout_outside_the_maintenance_windows_is_reported() -> None:
     (outside,) = said(rolling, windows=closed)
     assert says(outside, "[window]", closed)
     assert said(rolling, windows="thu 12:00 1h") == said(snapshot(), windows=closed) == []
-    (unknown,) = said(rolling, windows="22:00 6h Nowhere/Land")
-    assert says(unknown, "[window]", "No time zone")
+    for zone in ("Nowhere/Land", "Europe", "Europe/", "leapseconds"):
+        (unknown,) = said(rolling, windows=f"22:00 6h {zone}")
+        assert says(unknown, "[window]", "No time zone")

@@ -168,3 +168,8 @@ def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() 
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))
     later = said(replace(found, now=replace(found.now, poll=poll)))
     assert [f"{pool}: v9 is pending" in later for pool in pools] == [True] * len(pools)
+
+
+@pytest.mark.parametrize("zone", ["Nowhere/Land", "Europe"])
+def test_window_in_an_unknown_time_zone_is_reported_as_not_checked(zone: str) -> None:
+    assert "not checked, a time zone is unknown" in said(ahead(windows=f"sat 22:00 6h {zone}"))

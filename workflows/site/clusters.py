@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import cache
 from typing import Annotated, Any, Literal
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
+from zoneinfo import ZoneInfoNotFoundError, available_timezones
 
 from pydantic import (
     AfterValidator,
@@ -22,7 +22,7 @@ from pydantic.config import JsonDict
 from guards.kube.access import INFRASTRUCTURE, Kind, infrastructure_kind, no_infrastructure
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from guards.shared.windows import parse_window
+from guards.shared.windows import parse_window, time_zone
 from workflows.site.canary import Approval, PoolApproval, Soak
 from workflows.site.checks import Checks
 from workflows.site.forms import (
@@ -187,8 +187,10 @@ OptionalNotification = Annotated[
 def _known_window(text: str) -> str:
     written = parse_window(text).zone
     zone = _zones().get(written.lower(), written)  # the pods' file system is case-sensitive
+    if zone.lower() == "localtime":
+        raise ValueError(f"{text!r}: {zone} is another time zone in a pod than here, expected one like Europe/Berlin")
     try:
-        ZoneInfo(zone)
+        time_zone(zone)
     except ZoneInfoNotFoundError as error:
         raise ValueError(f"{text!r}: unknown time zone {zone}, expected one like Europe/Berlin") from error
     text = " ".join(text.split())

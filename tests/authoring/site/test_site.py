@@ -119,6 +119,17 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         lambda d: d.update(windows=["22:00 6h Europe/Berlinn"]),
         "windows[0]: '22:00 6h Europe/Berlinn': unknown time zone Europe/Berlinn, expected one like Europe/Berlin",
     ),
+    **{
+        f"the zone {zone[:20]}": (
+            lambda d, zone=zone: d.update(windows=[f"22:00 6h {zone}"]),
+            f"windows[0]: '22:00 6h {zone}': unknown time zone",
+        )
+        for zone in ("Europe", "America/Argentina", "Europe/", "Europe//Berlin", "UTC/x", "leapseconds", "A" * 300)
+    },
+    "the zone of this machine": (
+        lambda d: d["clusters"][0].update(windows=["22:00 6h localtime"]),
+        "clusters[0].windows[0]: '22:00 6h localtime': localtime is another time zone in a pod",
+    ),
     "unknown key of the site": (
         lambda d: d.update(holidays=[]),
         "holidays: unknown key, expected one of argo, image, clusters, enforce, preconditions, "
