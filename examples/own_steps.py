@@ -3,7 +3,7 @@
     python -m examples.own_steps | kubectl apply -f -
 
 This prints the orchestrator's own WorkflowTemplate, so triggered and manual runs execute the hooks. It needs the
-ServiceAccount of the hooks too: to write all manifests, call `workflows.export(with_own_steps(site))` instead.
+ServiceAccount of the hooks too: to write all manifests, call `workflows.export(with_own_steps(site), ".")` instead.
 
 Hooks need enforce mode. In watch mode Cluster API starts at the commit, and waits for no step.
 """

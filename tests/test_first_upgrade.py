@@ -2,10 +2,14 @@
 
 import re
 from pathlib import Path
+from typing import Any
 
+import pytest
 import yaml
+from pydantic.alias_generators import to_camel
 
 from workflows import export
+from workflows.site.enforce_only import KEYS
 
 ROOT = Path(__file__).parents[1]
 PAGE = (ROOT / "docs/your-first-upgrade.md").read_text(encoding="utf-8")
@@ -40,3 +44,24 @@ def test_snapshot_claim_is_bound_to_a_volume_outside_the_cluster() -> None:
 
 def test_tutorials_config_keeps_the_hold_on_local_volumes_that_init_enables() -> None:
     assert yaml.safe_load(CONFIG)["preconditions"]["localVolumes"] is True
+
+
+@pytest.mark.parametrize(
+    "config", [CONFIG, (ROOT / "tests/compat/enforced.yaml").read_text()], ids=["tutorial", "every key"]
+)
+def test_first_step_of_uninstalling_leaves_a_file_that_exports_the_folders_to_delete(
+    config: str, tmp_path: Path
+) -> None:
+    section = (ROOT / "docs/install.md").read_text(encoding="utf-8").partition("## Uninstall")[2]
+    keys = set(re.findall(r"`(\w+)`", section.partition("\n1. ")[2].partition("\n2. ")[0]))
+    assert keys == {"enforce", *map(to_camel, KEYS)}
+
+    def without(part: Any) -> Any:
+        if isinstance(part, dict):
+            return {key: without(value) for key, value in part.items() if key not in keys}
+        return list(map(without, part)) if isinstance(part, list) else part
+
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(without(yaml.safe_load(config))))
+    export(tmp_path / "rollout.yaml", tmp_path)
+    folders = re.findall(r"kubectl delete -k (\S+)", section)
+    assert {(tmp_path / folder / "kustomization.yaml").exists() for folder in folders} == {True}

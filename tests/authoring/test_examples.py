@@ -1,15 +1,18 @@
 """The examples run as their docstrings describe, and their output matches the golden files."""
 
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Callable
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
+import workflows
 from tests.compat.programs import own_steps as earlier
 from workflows import Site, workflow_template
 
@@ -100,3 +103,13 @@ def test_argo_lint_accepts_example_output(
 @pytest.mark.thorough
 def test_recorded_cluster_example_matches_golden_file(repository: Path) -> None:
     assert said(repository, "recorded") == (GOLDEN / "recorded.txt").read_text()
+
+
+def test_call_in_the_docstring_of_the_own_steps_example_exports_its_hooks(
+    site: workflows.Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    example = import_module("examples.own_steps")
+    (call,) = re.findall(r"`(workflows\.export.*?)`", example.__doc__)
+    monkeypatch.chdir(tmp_path)
+    exported = eval(call, vars(example) | {"workflows": workflows, "site": site})
+    assert any("hook-after-machine-own-storage" in Path(file).read_text() for file in exported.files)

@@ -13,7 +13,7 @@ from pydantic_core import InitErrorDetails
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.hooks import Phase
-from workflows.site.clusters import Cluster, Pool
+from workflows.site.clusters import Cluster, ControlPlane, Pool
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.storage import entries_of
 from workflows.site.storage_expansion import storage_steps
@@ -164,6 +164,8 @@ def changes(site: Any, hooks: Hooks, cluster: str | None, pool: str | None) -> d
     if len(found) != 1:
         known = ", ".join(f"{each.namespace}/{each.name}" for each in site.clusters)
         raise ValueError(f"cluster is {cluster!r}, expected one of {known}")
+    if pool == Scope.CONTROL_PLANE and not (found[0].control_plane or site.adapter_of(found[0])):
+        raise ValueError(f"cluster {found[0].name} has controlPlaneProvider: other, so only its workers have hooks")
     changed = Cluster.model_validate(dict(found[0]) | _of_cluster(found[0], hooks, pool))
     return {"clusters": tuple(changed if each is found[0] else each for each in site.clusters)}
 
@@ -176,7 +178,11 @@ def _of_cluster(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, A
         return {"hooks": cluster.hooks + hooks}
     if any(pool.name == name for pool in cluster.workers):
         return {"workers": tuple(extended(pool) if pool.name == name else pool for pool in cluster.workers)}
-    if cluster.control_plane and name in (Scope.CONTROL_PLANE, cluster.control_plane.name):
-        return {"control_plane": extended(cluster.control_plane)}
+    control_plane = cluster.control_plane or ControlPlane(name=str(Scope.CONTROL_PLANE))  # only an overlay needs more
+    if name in (Scope.CONTROL_PLANE, control_plane.name):
+        return {"control_plane": extended(control_plane)}
     known = ", ".join(pool.name for _, _, pool in _pools(cluster)) or "none"
-    raise ValueError(f"cluster {cluster.name} lists no pool {name!r}; its pools: {known}")
+    raise ValueError(
+        f"cluster {cluster.name} lists no pool {name!r}; its pools: {known}. "
+        f"Add a MachineDeployment to its `workers` as {{name: {name}}}; the control plane is {Scope.CONTROL_PLANE}"
+    )

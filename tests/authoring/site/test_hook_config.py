@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
@@ -194,3 +195,18 @@ def test_config_is_invalid_if_an_after_machine_hook_needs_the_result_of_a_missin
     after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
     with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):
         hooks.templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
+
+
+def test_with_hooks_method_takes_the_control_plane_of_a_cluster_that_lists_no_pools(tmp_path: Path) -> None:
+    infrastructure = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+    clusters = [{"name": "homelab", "infrastructure": infrastructure}]
+    path = tmp_path / "rollout.yaml"
+    path.write_text(yaml.safe_dump({"image": {"tag": "1"}, "enforce": True, "clusters": clusters}))
+    site = Site.load(path).with_hooks(before_machine=[Hook(**NOTIFY)], pool="control-plane")
+    assert parse_hooks(site.own_parameters(site.clusters[0])["hooks"]) == {"control-plane": {BEFORE: ("notify",)}}
+    assert export(site, tmp_path).files
+    with pytest.raises(SiteError, match=r"to its `workers` as \{name: md-0\}"):
+        site.with_hooks(before_machine=[Hook(**NOTIFY)], pool="md-0")
+    path.write_text(path.read_text() + "controlPlaneProvider: other\n")
+    with pytest.raises(SiteError, match="only its workers have hooks"):
+        Site.load(path).with_hooks(before_machine=[Hook(**NOTIFY)], pool="control-plane")
