@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from workflows.exporter.files import export
+    from workflows.library.hook_runs import HookResult, run_hook
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template
     from workflows.library.runs import (
         MaybeSubmitted,
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "Hook",
+    "HookResult",
     "MaybeSubmitted",
     "Run",
     "RunError",
@@ -44,6 +46,7 @@ __all__ = [
     "hera_backstop",
     "hera_workflow",
     "hera_workflow_template",
+    "run_hook",
     "submit",
     "trigger",
     "wait",
@@ -52,6 +55,7 @@ __all__ = [
 
 _PLACES = {
     "Hook": ("workflows.site", "Hook"),
+    "HookResult": ("workflows.library.hook_runs", "HookResult"),
     "MaybeSubmitted": ("workflows.library.runs", "MaybeSubmitted"),
     "Run": ("workflows.library.runs", "Run"),
     "RunError": ("workflows.library.runs", "RunError"),
@@ -65,6 +69,7 @@ _PLACES = {
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),
     "hera_workflow_template": ("workflows.library.objects", "hera_workflow_template"),
+    "run_hook": ("workflows.library.hook_runs", "run_hook"),
     "submit": ("workflows.library.runs", "submit"),
     "trigger": ("workflows.sensor", "trigger"),
     "wait": ("workflows.library.runs", "wait"),

@@ -17,6 +17,7 @@ import yaml
 from guards.shared.hooks import Phase
 from workflows.exporter.changes import Change, normalized
 from workflows.exporter.gate_notes import notes as gate_notes
+from workflows.exporter.hook_notes import notes as hook_notes
 from workflows.exporter.overlay import (
     BUNDLE,
     CLUSTER_FILES,
@@ -170,8 +171,9 @@ def export(
         _write(root, saved)
     todos = tuple(_todos(site, hand_written, files - gone))
     notes = (*patch_notes, *_notes(site, hand_written), *_abandoned(site, root), *gate_notes(site, root, changes))
-    notes += tuple(filter(None, [uncompiled_warning(site)]))
-    placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, texts, hand_written))
+    templates = _hook_templates(site, texts)
+    notes += (*filter(None, [uncompiled_warning(site)]), *hook_notes(site, templates))
+    placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, templates, hand_written))
     return Exported(tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)))
 
 
@@ -266,16 +268,16 @@ def _is_renamed(image: str, hand_written: Kustomizations) -> bool:
     return any("newName" in entry for _, content in hand_written.values() for entry in kustomize.pins(content, image))
 
 
-def _hook_placeholders(site: Site, texts: dict[PurePosixPath, str], hand_written: Kustomizations) -> Iterator[str]:
-    """Yield a warning for each hook whose image is a placeholder at example.org.
-
-    The images are read from the exported YAML. Rebuilding the WorkflowTemplate to get them would import the user's hook
-    files a second time.
-    """
+def _hook_templates(site: Site, texts: dict[PurePosixPath, str]) -> dict[str, Manifest]:
+    """Return the exported templates by name, if there are hooks. Building them again would import the hooks twice."""
     if not site.has_hooks:
-        return
+        return {}
     exported = yaml.safe_load(texts[ROOT / "argo-workflows" / TEMPLATE_FILE])
-    templates = {each["name"]: each for each in exported["spec"]["templates"]}
+    return {each["name"]: each for each in exported["spec"]["templates"]}
+
+
+def _hook_placeholders(site: Site, templates: dict[str, Manifest], hand_written: Kustomizations) -> Iterator[str]:
+    """Yield a warning for each hook whose image is a placeholder at example.org."""
     for phase in Phase:
         for hook in site.hooks_in(phase):
             for image in dict.fromkeys(images_in(templates[phase.template_of(hook.name)])):

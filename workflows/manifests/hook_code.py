@@ -15,6 +15,7 @@ from typing import Any
 from hera.shared import global_config
 from hera.workflows import InlineScriptConstructor, RunnerScriptConstructor, Script, models
 
+from workflows.manifests.hook_imports import require_importable
 from workflows.manifests.hook_source import Unusable, program
 from workflows.manifests.isolated import isolated
 from workflows.manifests.metadata import Manifest
@@ -43,7 +44,7 @@ class Loader:
         from_file = isinstance(hook.python, str)
         found = _unwrapped(self._attribute(hook.python) if from_file else hook.python)
         if not (isinstance(found, Script) and callable(found.source)):
-            return _built(found), None
+            return self._importable(_built(found), names_image=False), None
         function, script = found.source, copy(found)
         script.source = program(function, hook.with_, hook.values)
         if isinstance(script.constructor, RunnerScriptConstructor):
@@ -51,7 +52,13 @@ class Loader:
         script.constructor = InlineScriptConstructor()
         if not from_file and _has_default_image(found):
             script.image = self._image
-        return _built(script), function
+        return self._importable(_built(script), names_image=_names_image(found)), function
+
+    def _importable(self, template: Manifest, *, names_image: bool) -> Manifest:
+        """Return the template. An author who names the step image may have added packages to it."""
+        is_default = template.get("script", {}).get("image") == self._image and not names_image
+        require_importable(template, in_step_image=is_default)
+        return template
 
     def _attribute(self, location: str) -> Any:
         file, _, name = location.rpartition(":")
@@ -81,6 +88,8 @@ def _imported(path: Path, image: str) -> ModuleType:
         lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(path)]
         where = f"{path}:{lines[-1]}" if lines else path
         advice = "fix the file; imports that only the pod needs belong inside the function"
+        if isinstance(error, ImportError):
+            advice += ", with @script(image=...) if the step image lacks them"
         if isinstance(error, TypeError) and str(error).startswith("script() takes 0 positional"):
             raise Unusable(f"{where} has @script without parentheses", "write @script()") from error
         raise Unusable(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
@@ -136,9 +145,12 @@ def _has_default_image(script: Script) -> bool:
     Hera fills in the default, so `script.image` alone cannot show this. The decorator's source code is therefore
     searched for `image=` too.
     """
+    return script.image in (global_config.image, type(global_config)().image) and not _names_image(script)
+
+
+def _names_image(script: Script) -> bool:
     assert callable(script.source)
-    decorator = inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
-    return script.image in (global_config.image, type(global_config)().image) and "image=" not in decorator
+    return "image=" in inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
 
 
 def _built(found: Any) -> Manifest:

@@ -94,12 +94,13 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
     if outside := sorted(_outside_names(function, compile(_HEAD + text, "<hook>", "exec")) - {node.name}):
         raise Unusable(
             f"it uses {', '.join(outside)} from outside the function, but only the function is exported",
-            "move the imports and definitions into the function, or pass constants in `with`",
+            "move the imports and definitions into the function, or pass constants in `with`. "
+            "A module that the step image lacks also needs @script(image=...)",
         )
     lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants, values))
     run = _RUN.format(
         variable=VARIABLE,
-        redirect=_REDIRECT if _returns_a_value(node) else "",
+        redirect=_REDIRECT if returned(node) else "",
         arguments=lines and f"{lines}\n    ",
         name=node.name,
     )
@@ -182,14 +183,12 @@ def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
     return annotation in (inspect.Parameter.empty, str, Any, object)
 
 
-def _returns_a_value(node: ast.AST) -> bool:
-    """Return whether the function itself, not one nested in it, has a `return` with a value."""
-    return any(
-        bool(child.value and ast.unparse(child.value) != "None")
-        if isinstance(child, ast.Return)
-        else not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef) and _returns_a_value(child)
-        for child in ast.iter_child_nodes(node)
-    )
+def returned(node: ast.AST) -> list[ast.expr]:
+    """Return the values that a function itself, not one nested in it, returns, except `None`."""
+    if isinstance(node, ast.Return):
+        return [node.value] if node.value and ast.unparse(node.value) != "None" else []
+    own = (each for each in ast.iter_child_nodes(node) if not isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef))
+    return [value for each in own for value in returned(each)]
 
 
 def _escaped(source: str) -> str:

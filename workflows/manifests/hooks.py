@@ -10,6 +10,7 @@ from workflows.manifests import storage
 from workflows.manifests.hook_access import with_kubeconfig
 from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
+from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pinning import UNLIMITED
@@ -30,16 +31,6 @@ _CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.
 An empty input is replaced with `e30=`, the base64 of an empty JSON object.
 """
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
-_ONLY_IN = {
-    "successor": Phase.AFTER_MACHINE,
-    "successor_node": Phase.AFTER_MACHINE,
-    "prepared": Phase.AFTER_MACHINE,
-    "outcome": Phase.AFTER_ROLLOUT,
-}
-"""Maps a hook input to the only phase in which it has a value, such as `outcome` to `afterRollout`.
-
-The input is empty in all other phases.
-"""
 
 
 def templates(site: Site) -> list[Manifest]:
@@ -57,6 +48,11 @@ def templates(site: Site) -> list[Manifest]:
             own = [_template(site, phase, hook, loader) for hook in hooks]
             found += [_phase(phase, zip(hooks, own, strict=True)), *own]
     return [names_first(each) for each in found]
+
+
+def template_of(site: Site, phase: Phase, hook: Hook) -> Manifest:
+    """Return the template of one hook. This imports its file. Raises SiteError."""
+    return _template(site, phase, hook, Loader(site.hook_files.folder, site.image.reference))
 
 
 def workflow_fields(site: Site) -> Manifest:
@@ -164,11 +160,11 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
     Without this check at export time, the hook would fail only after a machine had been removed.
     """
     for name in required:
-        if _ONLY_IN.get(name, phase) is not phase:
+        if is_always_empty(name, phase):
             waive = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
             raise Unusable(
                 f"it requires {name}, which is always empty in {phase}",
-                f"move the hook to {_ONLY_IN[name]}, or {waive}",
+                f"move the hook to {phases_with(name)}, or {waive}",
             )
     for pool, before in unprepared(site, hook.name) if "prepared" in required else ():
         has = f"several beforeMachine hooks ({', '.join(before)}) and none of this name"

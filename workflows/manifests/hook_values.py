@@ -1,0 +1,30 @@
+"""Which values a hook gets in each phase, and a sample of each."""
+
+from guards.shared.hooks import VALUES, Phase
+
+_OF_THE_RUN = {"cluster": "homelab", "namespace": "default", "run": "capi-rollout-homelab-x7k2p"}
+_OF_A_MACHINE = _OF_THE_RUN | {
+    "pool": "homelab-workers",
+    "machine": "homelab-workers-old",
+    "node": "worker-1",
+    "addresses": "192.0.2.21,2001:db8::21",
+    "old_version": "v1.35.4",
+    "new_version": "v1.36.1",
+}
+SAMPLES = {
+    Phase.BEFORE_ROLLOUT: _OF_A_MACHINE,  # the first machine
+    Phase.BEFORE_MACHINE: _OF_A_MACHINE,
+    Phase.AFTER_MACHINE: _OF_A_MACHINE
+    | {"successor": "homelab-workers-new", "successor_node": "worker-1", "prepared": ""},
+    Phase.AFTER_ROLLOUT: _OF_THE_RUN | {"outcome": "succeeded"},
+}
+"""The values that a run gives to the hooks of each phase. All others are empty there."""
+
+
+def is_always_empty(name: str, phase: Phase) -> bool:
+    return name in VALUES and name not in SAMPLES[phase]
+
+
+def phases_with(name: str) -> str:
+    """Return the phases that have a value, for a message."""
+    return " or ".join(phase for phase in Phase if name in SAMPLES[phase])

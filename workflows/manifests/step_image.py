@@ -1,0 +1,94 @@
+"""The modules that a hook finds in the step image. tests/image/test_modules.py compares them with its recipe."""
+
+import sys
+
+LIBRARIES = {
+    "aiohappyeyeballs": "aiohappyeyeballs",
+    "aiohttp": "aiohttp",
+    "aiohttp-retry": "aiohttp_retry",
+    "aiosignal": "aiosignal",
+    "annotated-types": "annotated_types",
+    "attrs": "attr attrs",
+    "cel-expr-python": "cel_expr_python",
+    "certifi": "certifi",
+    "cffi": "_cffi_backend cffi",
+    "charset-normalizer": "charset_normalizer",
+    "cryptography": "cryptography",
+    "durationpy": "durationpy",
+    "frozenlist": "frozenlist",
+    "grpclib": "grpclib",
+    "h2": "h2",
+    "hpack": "hpack",
+    "hyperframe": "hyperframe",
+    "idna": "idna",
+    "kubernetes": "kubernetes",
+    "multidict": "multidict",
+    "oauthlib": "oauthlib",
+    "propcache": "propcache",
+    "protobuf": "google._upb google.protobuf",
+    "pycparser": "pycparser",
+    "pydantic": "pydantic",
+    "pydantic-core": "pydantic_core",
+    "python-dateutil": "dateutil",
+    "pyyaml": "_yaml yaml",
+    "requests": "requests",
+    "requests-oauthlib": "requests_oauthlib",
+    "typing-extensions": "typing_extensions",
+    "typing-inspection": "typing_inspection",
+    "tzdata": "tzdata",
+    "urllib3": "urllib3",
+    "websocket-client": "websocket",
+    "yarl": "yarl",
+}
+"""The modules of each distribution in ci/image/requirements.lock."""
+PYTHON = (3, 11)
+_STANDARD = """
+abc aifc antigravity argparse array ast asynchat asyncio asyncore atexit audioop base64 bdb binascii bisect builtins
+bz2 cProfile calendar cgi cgitb chunk cmath cmd code codecs codeop collections colorsys compileall concurrent
+configparser contextlib contextvars copy copyreg crypt csv ctypes curses dataclasses datetime dbm decimal difflib dis
+distutils doctest email encodings ensurepip enum errno faulthandler fcntl filecmp fileinput fnmatch fractions ftplib
+functools gc genericpath getopt getpass gettext glob graphlib grp gzip hashlib heapq hmac html http idlelib imaplib
+imghdr imp importlib inspect io ipaddress itertools json keyword lib2to3 linecache locale logging lzma mailbox mailcap
+marshal math mimetypes mmap modulefinder msilib msvcrt multiprocessing netrc nis nntplib nt ntpath nturl2path numbers
+opcode operator optparse os ossaudiodev pathlib pdb pickle pickletools pipes pkgutil platform plistlib poplib posix
+posixpath pprint profile pstats pty pwd py_compile pyclbr pydoc pydoc_data pyexpat queue quopri random re readline
+reprlib resource rlcompleter runpy sched secrets select selectors shelve shlex shutil signal site smtpd smtplib sndhdr
+socket socketserver spwd sqlite3 sre_compile sre_constants sre_parse ssl stat statistics string stringprep struct
+subprocess sunau symtable sys sysconfig syslog tabnanny tarfile telnetlib tempfile termios textwrap this threading time
+timeit tkinter token tokenize tomllib trace traceback tracemalloc tty turtle turtledemo types typing unicodedata
+unittest urllib uu uuid venv warnings wave weakref webbrowser winreg winsound wsgiref xdrlib xml xmlrpc zipapp zipfile
+zipimport zlib zoneinfo
+"""
+STANDARD = frozenset(_STANDARD.split())
+"""The public standard library of the image's Python, which may be older than the one that exports."""
+NOT_BUILT = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
+"""Standard modules that need Windows or Tk."""
+LEFT_OUT = "cel_expr_python.ext"
+SHARED = ("google", "cel_expr_python")
+"""The packages of which the image has only a part."""
+OF_SOME_BUILDS = frozenset({"distutils", "ensurepip", "lib2to3", "pip", "pkg_resources", "setuptools", "wheel"})
+"""The modules that the Containerfile's base image has, but Debian's Python, which scripts/image uses, lacks."""
+
+_OURS = ("guards", *" ".join(LIBRARIES.values()).split())
+
+
+def is_standard(module: str) -> bool:
+    """Return whether a module, which may have a dotted name, comes with the image's Python."""
+    top = module.partition(".")[0]
+    return top in STANDARD - NOT_BUILT or top in ("__future__", "__main__") or _is_private(top)
+
+
+def may_have(module: str) -> bool:
+    """Return whether some build of the step image has a module, judged by the package that it is in."""
+    if _is_in(module, LEFT_OUT):
+        return False
+    ours = any(_is_in(module, each) or _is_in(each, module) for each in _OURS)
+    return ours or is_standard(module) or module.partition(".")[0] in OF_SOME_BUILDS
+
+
+def _is_private(name: str) -> bool:
+    return name.startswith("_") and name in sys.stdlib_module_names
+
+
+def _is_in(module: str, package: str) -> bool:
+    return f"{module}.".startswith(f"{package}.")
