@@ -162,3 +162,8 @@ def test_ready_made_hooks_get_no_warning(tmp_path: Path) -> None:
     source = (EXAMPLE.parent / "examples/hooks/silence.py").read_text()
     hooks = {BEFORE: [MINE | {"python": "mine.py:create"}], AFTER: [MINE | {"python": "mine.py:expire"}]}
     assert said(tmp_path, source, hooks) == ""
+
+
+def test_hook_may_name_the_python_command_of_its_image(tmp_path: Path) -> None:
+    found = by_name(written(tmp_path, {BEFORE: [MINE]}, code("pass", "image='mine:1', command=['python3']")))
+    assert found["hook-before-machine-mine"]["script"]["command"] == ["python3"]
