@@ -7,11 +7,13 @@ import json
 
 import pytest
 
+from guards.shared.hooks import VALUES
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, gaps, lifecycle
 from tests.gate.harness import CP, NEW, W
 from tests.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
 from tests.replacement.lab import SOAK, SOAKING, STABLE
+from workflows.manifests.hook_values import SAMPLES
 
 pytestmark = pytest.mark.thorough
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
@@ -28,6 +30,8 @@ def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():
     assert lab.order == [(START, ""), *((phase, name) for name in lab.removed for phase in (BEFORE, AFTER)), (END, "")]
     for call in lab.calls:
         assert [call.values[key] for key in ("cluster", "namespace", "run")] == ["homelab", "default", "run-1"]
+    for phase in (START, BEFORE, AFTER, END):  # `export` and `run_hook` rely on this table
+        assert {key for call in lab.called(phase) for key in VALUES if call.values[key]} == SAMPLES[phase].keys()
     for call in lab.called(BEFORE) + lab.called(AFTER):
         node, address, version = old[call.machine]
         pool = "control-plane" if call.machine in CP else "w"

@@ -12,7 +12,7 @@ from workflows.manifests.hook_source import returned
 from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.hook_levels import in_order, unprepared
+from workflows.site.hook_levels import in_order, phases_of, unprepared
 from workflows.site.hooks import Hook
 
 _PLAIN_PYTHON = re.compile(r"(docker\.io/)?(library/)?python([:@].*)?")
@@ -31,9 +31,8 @@ def notes(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
         for hook in in_order(site, phase):
             template = templates[phase.template_of(hook.name)]
             function = _function(template)
-            used = _used_values(hook, function)
-            found = [*_modules(site, hook, template), *_programs(site, template), *_empty(site, phase, hook, used)]
-            if phase is Phase.AFTER_MACHINE and "prepared" in used:
+            found = [*_modules(site, hook, template), *_programs(site, template), *_empty(site, phase, hook, function)]
+            if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
                 found += _unprepared(site, hook, templates)
             if function:
                 is_read = phase is Phase.BEFORE_MACHINE and bool(in_order(site, Phase.AFTER_MACHINE))
@@ -94,13 +93,16 @@ def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
     return [name for name in VALUES if name in used]
 
 
-def _empty(site: Site, phase: Phase, hook: Hook, used: list[str]) -> Iterator[str]:
-    """Warn about a value that is empty in every phase for which the hook's code is listed."""
-    code = hook.python, hook.container
-    phases = [other for other in Phase if any((each.python, each.container) == code for each in in_order(site, other))]
-    for name in used:
-        if all(is_always_empty(name, each) for each in phases):
-            yield f"it uses {name}, which is always empty in {phase}. Next: move the hook to {phases_with(name)}"
+def _empty(site: Site, phase: Phase, hook: Hook, function: ast.FunctionDef | None) -> Iterator[str]:
+    """Warn about an empty value, unless it is optional and the same code gets it in another phase."""
+    required = [*hook.inputs]
+    if function:
+        given = function.args
+        required += [each.arg for each in given.args[: len(given.args) - len(given.defaults)]]
+        required += [each.arg for each, default in zip(given.kwonlyargs, given.kw_defaults, strict=True) if not default]
+    for name in dict.fromkeys((*required, *_used_values(hook, function))):
+        if all(is_always_empty(name, each) for each in ([phase] if name in required else phases_of(site, hook))):
+            yield f"it uses {name}, which is always empty in {phase}. Next: use it only in {phases_with(name)}"
 
 
 def _unprepared(site: Site, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:

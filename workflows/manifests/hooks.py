@@ -15,7 +15,7 @@ from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pinning import UNLIMITED
 from workflows.site import Site, SiteError
-from workflows.site.hook_levels import unprepared
+from workflows.site.hook_levels import phases_of, unprepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 from workflows.site.storage_expansion import StorageHook
 
@@ -160,7 +160,9 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
     Without this check at export time, the hook would fail only after a machine had been removed.
     """
     for name in required:
-        if is_always_empty(name, phase):
+        # One hook may serve several phases, and expect no machine in afterRollout. `export` warns about that.
+        is_shared = not is_always_empty(name, Phase.BEFORE_MACHINE) and bool({*phases_of(site, hook)} - {phase})
+        if is_always_empty(name, phase) and not is_shared:
             waive = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
             raise Unusable(
                 f"it requires {name}, which is always empty in {phase}",

@@ -186,3 +186,13 @@ def _of_cluster(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, A
         f"cluster {cluster.name} lists no pool {name!r}; its pools: {known}. "
         f"Add a MachineDeployment to its `workers` as {{name: {name}}}; the control plane is {Scope.CONTROL_PLANE}"
     )
+
+
+def phases_of(site: Any, hook: Hook) -> list[Phase]:
+    """Return the phases that list a hook's function, container or template, under any name."""
+    code = hook.python, hook.container, hook.template_ref
+    return [
+        phase
+        for phase in Phase
+        if any((each.python, each.container, each.template_ref) == code for each in in_order(site, phase))
+    ]

@@ -167,3 +167,10 @@ def test_ready_made_hooks_get_no_warning(tmp_path: Path) -> None:
 def test_hook_may_name_the_python_command_of_its_image(tmp_path: Path) -> None:
     found = by_name(written(tmp_path, {BEFORE: [MINE]}, code("pass", "image='mine:1', command=['python3']")))
     assert found["hook-before-machine-mine"]["script"]["command"] == ["python3"]
+
+
+@pytest.mark.parametrize("hook", [MINE, DRAIN])
+def test_hook_that_serves_several_phases_only_gets_a_warning_about_after_rollout(hook: Any, tmp_path: Path) -> None:
+    found = said(tmp_path, code("pass", signature="(node)"), {BEFORE: [hook], END: [hook]})
+    assert "uses node, which is always empty in afterRollout" in found
+    assert "warning: beforeMachine" not in found
