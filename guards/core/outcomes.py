@@ -34,6 +34,8 @@ class Outcome:
     """
     machine: str = ""
     """The name of the affected Machine. Empty if the outcome affects every replacement in the pool."""
+    is_warning: bool = False
+    """With SKIPPED: the rule was evaluated, but its result is only a guess."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,11 +1,13 @@
 """The output of the rules, and the form of a rule."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
+from guards.core.wording import few
 from guards.judge.successor import Part, Successor
 from guards.shared.located import Node
+from guards.shared.preconditions import how_to_waive, is_waived
 from guards.shared.rules import RuleId
 
 
@@ -48,3 +50,20 @@ class Rule:
     @property
     def name(self) -> str:
         return self.find.__name__
+
+
+def offline(rule: Rule, found: Finding, waivers: Collection[str]) -> tuple[Level, str]:
+    """Return a finding's level and text for the commands that read files. Only ERROR refuses."""
+    if found.level is not Level.ERROR:
+        return Level.WARNING if found.level is Level.UNKNOWN else found.level, found.text
+    if is_waived(waivers, rule.precondition, found.waiver):
+        return Level.WARNING, f"waived: {found.text}"
+    return Level.ERROR, f"{found.text}; {how_to_waive(rule.precondition, found.waiver)}"
+
+
+def not_checked(findings: Iterable[Finding]) -> list[str]:
+    """Return one line for each thing that was not checked, with the objects that it concerns."""
+    names: dict[str, dict[str, None]] = {}
+    for each in findings:
+        names.setdefault(each.text, {})[each.of.name] = None
+    return [f"not checked: {text} [{few(list(of))}]" for text, of in names.items()]

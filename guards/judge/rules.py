@@ -2,11 +2,28 @@
 
 from collections.abc import Iterable, Iterator
 
-from guards.judge import versions
+from guards.judge import images, talos_versions, versions
 from guards.judge.findings import Finding, Rule
 from guards.judge.successor import Successor
 
-RULES: tuple[Rule, ...] = (Rule(versions.talos_version_format, "talos-config", "talos-version"),)
+STEPS = (Rule(versions.minor_skip, "minor-skip"), Rule(versions.downgrade, "downgrade"))
+"""The rules that compare a pool with what it was before."""
+SKEW = Rule(versions.worker_skew, "version-skew")
+OF_THE_GATE = (*STEPS, SKEW)
+"""The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
+RULES: tuple[Rule, ...] = (
+    *OF_THE_GATE,
+    Rule(versions.version_format, "version-skew"),
+    Rule(versions.image_of_another_version, "version-skew"),
+    Rule(versions.pinned_component, "talos-config", "talos-version"),
+    Rule(talos_versions.talos_version_format, "talos-config", "talos-version"),
+    Rule(talos_versions.kubernetes_too_old, "talos-config", "talos-version"),
+    Rule(talos_versions.kubernetes_too_new, "talos-config", "talos-version"),
+    Rule(talos_versions.talos_older_than_its_configuration, "talos-config", "talos-version"),
+    Rule(images.os_image, "missing-image"),
+    Rule(images.installer_image, "missing-image"),
+    Rule(images.kubernetes_image, "missing-image"),
+)
 
 
 def judge(successor: Successor, rules: Iterable[Rule] = RULES) -> Iterator[tuple[Rule, Finding]]:

@@ -2,12 +2,14 @@
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import yaml
 
-from guards.core.model import Pool
+from guards.core.model import Pool, Strategy
 from guards.core.preconditions.images import Image, Problem
+from guards.parameters import Scope
 from guards.shared.located import Node, Place, written
 from guards.talos.versions import Minor
 
@@ -18,6 +20,22 @@ T = TypeVar("T")
 
 NOWHERE = Place("", 0)
 """The location of a value that was not read from a file."""
+BLANK_POOL = Pool(
+    kind="",
+    name="",
+    uid="",
+    scope=Scope.WORKERS,
+    generation=0,
+    replicas=1,
+    strategy=Strategy("", None, None),
+    paused=(),
+    deleting=False,
+    unfinished=(),
+    unknown=(),
+    min_ready=timedelta(0),
+    gated=False,
+)
+"""A Pool with placeholder values, into which a manifest's values are copied for the rules of a run."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -31,7 +49,7 @@ class Part:
     `spec` of any other object.
     """
     certain: bool = True
-    """False for a Server that the pool may or may not be given."""
+    """False for a Server that the pool may not be given, and for a template that a ClusterClass may patch."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -91,8 +109,10 @@ class Successor:
     """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
     provider_talos: Minor | None = None
     """The Talos version that the installed bootstrap provider is built on."""
-    workers: Pool | None = None
-    """For a MachineDeployment, the facts that Cluster API's version checks read."""
+    skipped_checks: tuple[str, ...] = ()
+    """For a MachineDeployment, the checks that Cluster API skips before it creates a machine."""
+    rolls: bool = False
+    """Whether the pool's machines are known to be replaced."""
     control_plane: "Successor | None" = None
     """For a MachineDeployment, the next machine of its cluster's control plane."""
     before: "Successor | None" = None
@@ -101,9 +121,13 @@ class Successor:
     _results: dict[Hashable, Any] = field(default_factory=dict, init=False, compare=False)
 
     @property
+    def uses_talos(self) -> bool:
+        return self.bootstrap_kind == "TalosConfig"
+
+    @property
     def talos(self) -> Part | None:
         """The TalosConfig, if the pool has one and it is at hand."""
-        return self.bootstrap if self.bootstrap_kind == "TalosConfig" else None
+        return self.bootstrap if self.uses_talos else None
 
     def once(self, derive: Callable[["Successor"], T]) -> T:
         """Return `derive(self)`, computed once for all rules."""

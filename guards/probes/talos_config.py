@@ -11,19 +11,20 @@ from hashlib import sha256
 
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
+from guards.judge.successor import Means
 from guards.kube.access import CLUSTER, TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.templates import machine_template
 from guards.kube.fields import items, text, texts
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import Context
+from guards.probes.successors import OF_THE_CONFIGURATION, outcomes, successor_of
 from guards.shared.text import printable
 from guards.talos.causes import FAILED_TEST, cause
 from guards.talos.talosctl import Base, Talosctl, Unavailable, session
 from guards.talos.versions import minor
 
 _TYPES = {"init": "controlplane", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
-_CONTRACT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 _INSTALLER = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _HOSTNAME_DOCUMENT = (1, 12)
 """The first talosVersion for which the bootstrap provider sets the hostname with a final HostnameConfig patch."""
@@ -51,6 +52,7 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
         is_talos = named.kind == TALOS_CONFIG_TEMPLATE.name
     if is_talos and (verdict := _verdict(context, pool)):
         yield Outcome("talos-config", verdict[0], str(pool), name, printable(owner + verdict[1], 900))
+    yield from outcomes(pool, successor_of(context, pool, Means(kept=context.kept)), OF_THE_CONFIGURATION)
 
 
 def _verdict(context: Context, pool: Pool) -> Verdict:
@@ -80,8 +82,6 @@ def _unusable(spec: Object) -> str:
         return "" if text(spec, "data") else "generateType is none and data is empty"
     if text(spec, "generateType") not in _TYPES:
         return "generateType is not controlplane, worker or none"
-    if text(spec, "talosVersion") and not _CONTRACT.match(text(spec, "talosVersion")):
-        return "talosVersion is not a version such as v1.12"
     return ""
 
 

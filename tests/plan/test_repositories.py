@@ -38,7 +38,7 @@ def levels(folder: Path, files: Manifests, rule: str) -> list[str]:
         (topology.changed("lab.yaml", "replicas: 3", "replicas: 1"), "control-plane-size"),
         (CLASS_SURGING, "max-surge"),
         (topology.changed("cp.yaml", "maxSurge: 0", "maxSurge: 1"), "max-surge"),
-        ({"config.yaml": topology.config("config", "'1.13.x'")}, "talos-version"),
+        ({"config.yaml": topology.config("config", "newest")}, "talos-version"),
     ],
 )
 def test_cluster_class_pools_are_validated_by_the_same_rules_as_explicitly_defined_pools(

@@ -34,10 +34,12 @@ def server() -> Iterator[Faulty]:
         yield found
 
 
-def evaluated(objects: list[Object], *, kept: Any = None, at: float = 0, pools: int = 1, **knobs: Any) -> list[Outcome]:
+def evaluated(
+    objects: list[Object], *, kept: Any = None, at: float = 0, pools: int = 1, version: str = "v1.35.1", **knobs: Any
+) -> list[Outcome]:
     poll = snapshot(old("w-1"), at=after(at))
     context = Context(Stored(objects), parameters(**knobs), poll, kept={} if kept is None else kept)
-    found = [each for _ in range(pools) for each in probe.images(context, pool(Scope.WORKERS))]
+    found = [each for _ in range(pools) for each in probe.images(context, pool(Scope.WORKERS, version=version))]
     for each in found:
         valid_waiver(f"{each.rule}/{each.name}")
         assert SECRET not in repr(each)
@@ -45,7 +47,8 @@ def evaluated(objects: list[Object], *, kept: Any = None, at: float = 0, pools: 
 
 
 def statuses(objects: list[Object], **options: Any) -> list[Status]:
-    return [each.status for each in evaluated(objects, **options)]
+    """Return the statuses for a pool without a version, from which no default image follows."""
+    return [each.status for each in evaluated(objects, version="", **options)]
 
 
 def metal3(url: str, checksum: str = "0" * 64, **more: str) -> list[Object]:

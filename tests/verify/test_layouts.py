@@ -13,6 +13,9 @@ from tests.verify.trees import committed
 from workflows.verify.findings import RULES, Finding
 from workflows.verify.judge import NOBODY, judge
 
+OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image"}
+"""These read the same objects as `talos-version`. tests/judge covers them."""
+
 
 def twins() -> Iterator[ParameterSet]:
     """Yield a pytest parameter for each pair of a fixture repository (layout) and one of its broken variants.
@@ -55,7 +58,7 @@ def test_unchanged_manifests_give_no_immutable_field_or_parallel_rollout_finding
 
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_each_example_repository_has_a_broken_variant_for_every_verify_rule(name: str) -> None:
-    assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys()
+    assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys() - OF_ANY_LAYOUT
 
 
 EDIT = "${EDITOR:-vi} +"

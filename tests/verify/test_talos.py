@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from guards.judge.talos_versions import SUPPORTED
 from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
-from workflows.talos.patches import FIELDS, SUPPORTED, TESTED
+from workflows.talos.patches import FIELDS, TESTED
 
 V1BETA1 = """
   infrastructureTemplate:
@@ -101,7 +102,7 @@ def test_invalid_talos_patch_in_the_control_plane_config_is_reported(which: str,
         ("v1.99", "v1.30.0", {("talos-version", "error")}),
         ("v1.99", "v1.140.0", set()),
         ("v1.0", "v1.36.1", set()),
-        ("1.13", "v1.36.1", {("talos-version", "error")}),
+        ("1.13", "v1.36.1", set()),
         ("latest", "v1.36.1", {("talos-version", "error")}),
     ],
 )
@@ -113,7 +114,7 @@ def test_kubernetes_version_of_a_pool_must_be_supported_by_its_talos_version(
     changed = workers if pool == "workers" else control_plane
     changed = changed.replace("talosVersion: v1.13", f"talosVersion: '{talos}'").replace("v1.36.1", kubernetes)
     text = changed + mark + control_plane if pool == "workers" else workers + mark + changed
-    assert said(tree(tmp_path, text)) == expected
+    assert said(tree(tmp_path, text)) - {("version-skew", "error")} == expected
 
 
 def test_unknown_config_field_is_allowed_for_a_newer_talos_version(tmp_path: Path) -> None:

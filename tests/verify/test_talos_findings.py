@@ -7,7 +7,7 @@ import pytest
 
 from tests.verify.test_talos import patched, tree
 from tests.verify.trees import CLUSTER, application, line_of, report, ruled
-from workflows.verify.rules.talos import versions
+from workflows.verify.rules.successors import rules as versions
 from workflows.verify.rules.talos_patches import patches
 
 KINDS = ("kind: TalosConfigTemplate\nmetadata", "kind: MachineDeployment\nmetadata")
@@ -32,7 +32,7 @@ def test_unsupported_kubernetes_version_error_points_to_the_line_that_sets_the_t
 def test_invalid_talos_version_is_reported_at_its_line(tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace("talosVersion: v1.13\n", "talosVersion: latest\n")}, versions)
     assert (found.object, line_of(found)) == ("TalosConfigTemplate default/homelab-v1", "      talosVersion: latest")
-    assert found.text == "talosVersion is 'latest', expected one like v1.13"
+    assert found.text.startswith("talosVersion is not a version such as v1.12")
 
 
 def test_talos_version_mismatch_is_reported_once_even_if_the_config_template_exists_in_two_clusters(

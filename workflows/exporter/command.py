@@ -56,7 +56,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
         name="\n".join(row["path"] for row in rows),
         verbatim=True,  # a diff must apply
     )
-    notes = (*found.notes, found.validation, found.placeholder)
+    notes = (*found.notes, found.validation, *found.not_checked, found.placeholder)
     for text in filter(None, (*(todo.text().rstrip() for todo in found.todos), *notes)):
         say(text)
     if (check or diff) and (rows or todos):

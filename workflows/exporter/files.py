@@ -126,6 +126,8 @@ class Exported:
     """
     placeholder: str = ""
     """A warning if the step image or a hook's image is still a placeholder; otherwise empty."""
+    not_checked: tuple[str, ...] = ()
+    """A line for each rule that needs more than the config file, such as the network."""
 
 
 def export(
@@ -147,7 +149,7 @@ def export(
         only: The name of one pool. Write only the changes to that pool.
 
     Raises:
-        SiteError: A patch, check or hook is invalid, an object is too large, or `only` is no pool. Nothing was written.
+        SiteError: A pool, check or hook is invalid, an object is too large, or `only` is no pool. Nothing was written.
         HandWritten: A file to write exists and was not generated. Nothing was written.
         Unreadable: An existing file cannot be read or parsed. Nothing was written.
         OtherImage: Your kustomization pins a different image, and `image` is false. Nothing was written.
@@ -156,7 +158,7 @@ def export(
     site, root = as_site(site), Path(root)
     if only is not None and only not in pools(site):
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {', '.join(pools(site))}")
-    patch_notes, validation = check_patches(site, partial(_exported_patches, root), only)
+    patch_notes, validation, not_checked = check_patches(site, partial(_exported_patches, root), only)
     for name in kustomize.FILE_NAMES if site.bundle else ():
         if not (_read(root / BUNDLE / name) or HEADER).startswith(HEADER):
             raise HandWritten(BUNDLE / name)
@@ -174,7 +176,9 @@ def export(
     templates = _hook_templates(site, texts)
     notes += (*filter(None, [uncompiled_warning(site)]), *hook_notes(site, templates))
     placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, templates, hand_written))
-    return Exported(tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)))
+    return Exported(
+        tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)), tuple(not_checked)
+    )
 
 
 def _exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:

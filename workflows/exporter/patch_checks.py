@@ -1,13 +1,18 @@
-"""The validation of Talos patches that `export` does before writing.
+"""The validation of the pools and their Talos patches that `export` does before writing.
 
 It is not part of `Site.load`, because `status`, `brake` and the other commands must work even with invalid patches.
 """
 
 import json
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 
+from guards.judge.findings import Finding, Level, not_checked, offline
+from guards.judge.rules import judge
+from guards.judge.successor import Means
 from guards.talos import talosctl
+from workflows.exporter.successors import successor_of
 from workflows.site import Cluster, Pool, Site, SiteError
 from workflows.site.patch_source import KEEP_BOM, PatchSource
 from workflows.site.patch_values import respelled
@@ -30,13 +35,13 @@ ExportedPatches = Callable[[Cluster, Pool], Sequence[str] | None]
 
 
 class BadPatches(SiteError):
-    """Raised if Talos config patches would break a machine or cause an unintended replacement.
+    """Raised if a pool's versions or Talos config patches would break a machine or cause an unintended replacement.
 
     `export` then writes nothing.
     """
 
     def __init__(self, problems: Sequence[str]) -> None:
-        first = f"Talos patches: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
+        first = f"Exported pools: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
         super().__init__("\n  ".join([first, *problems]) + "\nNext: edit them, then capi-rollout export --diff")
 
 
@@ -49,9 +54,11 @@ class _Findings:
 
     errors: dict[str, list[str]] = field(default_factory=dict)
     warnings: dict[str, list[str]] = field(default_factory=dict)
+    not_checked: list[Finding] = field(default_factory=list)
 
     def add(self, pool: Pool, place: Place, text: str, *, error: bool = True) -> None:
-        (self.errors if error else self.warnings).setdefault(f"{place.path}:{place.line}: {text}", []).append(pool.name)
+        message = f"{place.path}:{place.line}: {text}" if place.path else text
+        (self.errors if error else self.warnings).setdefault(message, []).append(pool.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,27 +68,30 @@ class _Patched:
     sources: list[PatchSource]
 
 
-def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> tuple[list[str], str]:
+def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> tuple[list[str], str, list[str]]:
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error.
 
-    Return the warnings, and a message on whether talosctl validated the patches ("" if there are no patches).
+    Return the warnings, a message on whether talosctl validated the patches ("" if there are no patches), and a line
+    for each thing that was not checked.
     """
     pools = [
         _Patched(cluster, pool, list(_sources(site, cluster, pool)))
         for cluster in site.clusters
         for pool in (cluster.control_plane, *cluster.workers)
-        if cluster.overlay and pool and pool.strategic_patches and only in (None, pool.name)
+        if cluster.overlay and pool and only in (None, pool.name)
     ]
     found = _Findings()
-    for each in pools:
+    patched = [each for each in pools if each.sources]
+    for each in patched:
         _check_size(each, found)
         _check_spelling(each, found)
         _check_boms(each, exported, found)
         _check_known_faults(each, found)
-    validation = _validate(pools, found) if pools and not found.errors else ""
+    _judge(site, pools, found)
+    validation = _validate(patched, found) if patched and not found.errors else ""
     if found.errors:
         raise BadPatches(_lines(found.errors))
-    return [f"warning: {line}" for line in _lines(found.warnings)], validation
+    return [f"warning: {line}" for line in _lines(found.warnings)], validation, not_checked(found.not_checked)
 
 
 def _lines(messages: dict[str, list[str]]) -> list[str]:
@@ -150,6 +160,22 @@ def _check_boms(patched: _Patched, exported: ExportedPatches, found: _Findings) 
                 f"To keep them, {keep}. To replace them, save the file without the mark"
             )
             found.add(patched.pool, source.place, text)
+
+
+def _judge(site: Site, pools: Sequence[_Patched], found: _Findings) -> None:
+    with ExitStack() as stack:
+        means = Means()
+        with suppress(talosctl.Unavailable):
+            program = stack.enter_context(talosctl.session())
+            means = Means(talosctl=lambda: program)
+        for each in pools:
+            waivers = (*site.preconditions.waive, *each.cluster.preconditions.waive)
+            for rule, finding in judge(successor_of(site, each.cluster, each.pool, each.sources, means)):
+                level, text = offline(rule, finding, waivers)
+                if level is Level.NOT_CHECKED:
+                    found.not_checked.append(finding)
+                else:
+                    found.add(each.pool, finding.at.place, text, error=level is Level.ERROR)
 
 
 def _check_known_faults(patched: _Patched, found: _Findings) -> None:

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterable, Iterator
 
+from guards.judge.talos_versions import SUPPORTED
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.fields import text
 from guards.kube.ports import Object
-from workflows.talos.patches import SUPPORTED
 
 Release = tuple[int, int, int]
 TESTED: Release = (1, 12, 6)

@@ -9,9 +9,10 @@ import typer
 
 from guards.exits import Exit
 from guards.parameters import Scope
+from guards.shared.text import printable
 from workflows.live.reader import reader
 from workflows.status.command import console
-from workflows.terminal.console import Output, Problem, emit, reported
+from workflows.terminal.console import Output, Problem, emit, reported, say
 from workflows.terminal.helm import Helm, with_helm
 from workflows.terminal.options import (
     Which,
@@ -70,6 +71,8 @@ def plan(
     else:
         found = of_cluster(*_look_ahead(which, files))
     _tell(found, output)
+    for line in files.notes if files else ():
+        say(printable(line, 900))
     raise typer.Exit(found.exit)
 
 

@@ -49,7 +49,7 @@ class Preconditions(ClusterPreconditions):
     replacement. Enabling this grants runs `list` on the hosts, through a ClusterRole for Sidero.
     """
     images: bool = False
-    """Verify that the installer or OS image exists. The step pods must be able to reach it."""
+    """Verify that the OS, installer and Kubernetes images exist. The step pods must be able to reach them."""
     disruption_budgets: DisruptionBudgets | None = None
     """Verify that no PodDisruptionBudget makes a drain impossible.
 

@@ -1,6 +1,5 @@
-"""The Kubernetes versions that Talos supports, and validation of single machine configuration patches."""
+"""Validation of single machine configuration patches."""
 
-import re
 from collections.abc import Iterator
 
 from guards.talos.versions import Minor as Minor
@@ -8,33 +7,11 @@ from guards.talos.versions import minor as minor
 from workflows.yamls.hints import did_you_mean
 from workflows.yamls.located import Node
 
-SUPPORTED: dict[Minor, tuple[Minor, Minor]] = {
-    (1, 2): ((1, 23), (1, 25)),
-    (1, 3): ((1, 24), (1, 26)),
-    (1, 4): ((1, 25), (1, 27)),
-    (1, 5): ((1, 26), (1, 28)),
-    (1, 6): ((1, 24), (1, 29)),
-    (1, 7): ((1, 25), (1, 30)),
-    (1, 8): ((1, 26), (1, 31)),
-    (1, 9): ((1, 27), (1, 32)),
-    (1, 10): ((1, 28), (1, 33)),
-    (1, 11): ((1, 29), (1, 34)),
-    (1, 12): ((1, 30), (1, 35)),
-    (1, 13): ((1, 31), (1, 36)),
-    (1, 14): ((1, 32), (1, 37)),
-}
-"""The oldest and newest supported Kubernetes version for each Talos minor version.
-
-Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
-"""
 TESTED: Minor = (1, 13)
 """The Talos minor version that the tested bootstrap provider is built on.
 
 The list of valid config fields (FIELDS) is taken from this version.
 """
-
-CONTRACT = re.compile(r"v\d+\.\d+($|\.)")
-"""The format that the bootstrap provider accepts for a talosVersion."""
 
 VERBS = ("add", "replace", "remove", "move", "copy", "test")
 """The operations of a JSON6902 patch."""

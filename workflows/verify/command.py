@@ -45,7 +45,7 @@ def verify(
 ) -> None:
     """Validate a GitOps repository: sync order, rollout strategies, references, locking, triggers, Secrets and changes.
 
-    Works offline and runs only git (and helm, with --helm). Findings name the file and line, including in patches.
+    Works offline. Runs git, talosctl if it is on PATH, and helm with --helm. Findings name the file and line.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
     from workflows.verify.deadline import SECONDS, at_most
@@ -122,6 +122,8 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     if report.same:
         other = "" if asked else "; --since names another commit"
         say(shell.printable(f"nothing differs from {options.since}: there was no change to verify{other}"))
+    for line in report.not_checked:
+        say(shell.printable(line))
     say(summary(report))
     if report.count(Level.ERROR):
         raise typer.Exit(Exit.REFUSED)

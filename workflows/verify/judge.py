@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
+from guards.judge.findings import not_checked
 from workflows.verify.commits import Commit
 from workflows.verify.files import Without, Worktree
 from workflows.verify.findings import Finding, Level
@@ -24,7 +25,7 @@ from workflows.verify.rules import (
     pruned,
     references,
     secrets,
-    talos,
+    successors,
     talos_patches,
     waves,
 )
@@ -55,7 +56,7 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     health.health,
     health_checks.health_checks,
     talos_patches.patches,
-    talos.versions,
+    successors.rules,
     references.references,
     argo.lock,
     argo.md_upsert,
@@ -71,7 +72,7 @@ OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.
 """The rules that check each file as it is written, whether or not an Argo CD Application or Flux Kustomization applies
 it.
 """
-OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned)
+OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned, successors.steps)
 NOBODY = "; nothing in this tree applies it"
 
 
@@ -120,6 +121,9 @@ class Report:
     repository.
     """
 
+    not_checked: tuple[str, ...] = ()
+    """A line for each rule that lacked an input, such as the network or talosctl."""
+
     def count(self, level: Level) -> int:
         return sum(1 for each in self.findings if each.level is level)
 
@@ -161,6 +165,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
         len(files.left_out),
         len(set(found)) - len(set(reported)),
         tuple(sorted(options.only - {*tree.paths, *tree.used, *files.left_out})),
+        tuple(not_checked(tree.not_checked)),
     )
 
 

@@ -11,6 +11,7 @@ from functools import cached_property
 from itertools import chain
 from operator import attrgetter
 
+from guards.judge.findings import Finding as Unchecked
 from guards.kube.access import ARGO, CLUSTER
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.manifests.metadata import SYNC_WAVE
@@ -69,6 +70,8 @@ class Tree:
     """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
     is_open: Callable[[str], bool] = lambda path: True
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
+    not_checked: list[Unchecked] = field(default_factory=list)
+    """What the rules could not check for lack of an input. The copies of a tree share the list."""
     _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
 
     @cached_property

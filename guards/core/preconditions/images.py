@@ -13,6 +13,8 @@ _REFERENCE = re.compile(
     rf"(?P<repository>{_PART}(?:/{_PART})*)(?::(?P<tag>\w[-\w.]{{0,127}}))?(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{{32,}}))?",
     re.ASCII,
 )
+_OF_A_FACTORY = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}/")
+"""The path of an image that a Talos Image Factory builds from a schematic."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +26,8 @@ class Problem:
 
     status: Status
     cause: str
+    fix: str = ""
+    """What to do, if the usual advice for the status does not fit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +42,10 @@ class Image:
     A URL that cannot be checked is replaced by a Problem that gives the reason.
     """
     in_registry: bool = False
+    lists: str = ""
+    """For a checksum file, the name of the file whose checksum it must have."""
+    implied: bool = False
+    """Whether nothing names the image, so that the step pods need not be able to reach its registry."""
 
     @property
     def name(self) -> str:
@@ -119,7 +127,26 @@ def judge(url: str, code: int) -> Problem | None:
         return None
     if code in (401, 403):
         return Problem(Status.SKIPPED, f"{host_of(url)} needs credentials (HTTP {code})")
-    return Problem(Status.FAILED if code in (404, 410) else Status.UNKNOWN, f"{host_of(url)} returns HTTP {code}")
+    cause = f"{host_of(url)} returns HTTP {code}"
+    if code == 400 and _OF_A_FACTORY.search(url):
+        fix = (
+            "the Image Factory cannot build the schematic; remove the extensions that this Talos version lacks, in git"
+        )
+        return Problem(Status.FAILED, cause, fix)
+    return Problem(Status.FAILED, cause) if code in (404, 410) else unanswered(url, cause)
+
+
+def unanswered(url: str, cause: str) -> Problem:
+    """Return the Problem of a lookup that got neither a yes nor a no."""
+    fix = "the Image Factory builds an image on its first request, so wait, or make it reachable from the step pods"
+    return Problem(Status.UNKNOWN, cause, fix if _OF_A_FACTORY.search(url) else "")
+
+
+def unlisted(checksums: bytes, name: str) -> Problem | None:
+    """Return a Problem if a checksum file lists files, but not this one. A file with only a checksum fits any."""
+    if len(checksums.split()) < 2 or name.encode() in checksums:
+        return None
+    return Problem(Status.FAILED, "it has no line for the OS image", "add one, or correct the address in git")
 
 
 def combined(problems: Sequence[Problem]) -> Problem:
@@ -129,4 +156,5 @@ def combined(problems: Sequence[Problem]) -> Problem:
     """
     statuses = {each.status for each in problems}
     status = next(each for each in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if each in statuses)
-    return Problem(status, ", ".join(dict.fromkeys(each.cause for each in problems)))
+    fix = next((each.fix for each in problems if each.status is status and each.fix), "")
+    return Problem(status, ", ".join(dict.fromkeys(each.cause for each in problems)), fix)

@@ -58,7 +58,7 @@ def site_with(folder: Path, patches: list[str], talos: str = "v1.12") -> Site:
 
 
 def checked(site: Site) -> tuple[list[str], str]:
-    return check_patches(site, lambda cluster, pool: None)
+    return check_patches(site, lambda cluster, pool: None)[:2]
 
 
 def refused(site: Site) -> list[int]:

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import timedelta
 
-from guards.core.model import Pool, Strategy
+from guards.core.model import Pool
 from guards.core.rollout.rules.strategy import size_of, strategy_of
+from guards.judge.successor import BLANK_POOL
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path, strategy
@@ -22,22 +22,6 @@ from workflows.verify.rules.topology import control_plane, deployments
 from workflows.verify.tree import Tree
 
 ON_DELETE = "rollout strategy is OnDelete: runs skip it, and its machines stay outdated until you delete them"
-BLANK_POOL = Pool(
-    kind="",
-    name="",
-    uid="",
-    scope=Scope.WORKERS,
-    generation=0,
-    replicas=1,
-    strategy=Strategy("", None, None),
-    paused=(),
-    deleting=False,
-    unfinished=(),
-    unknown=(),
-    min_ready=timedelta(0),
-    gated=False,
-)
-"""A Pool with placeholder values, into which a manifest's strategy and replica count are copied for validation."""
 
 
 def pools(tree: Tree) -> Iterator[Finding]:

@@ -1,0 +1,224 @@
+"""Give the rules of `guards.judge` the pools of a repository, and turn their findings into those of `verify`."""
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+
+from guards.judge import findings
+from guards.judge.rules import OF_THE_GATE, RULES, STEPS, judge
+from guards.judge.successor import Means, NotYaml, Part, Successor
+from guards.kube.access import BOOTSTRAP, CLUSTER, MACHINE_DEPLOYMENT
+from guards.kube.capi.rows import skipped_checks
+from guards.shared.naming import SKIP_CHECKS
+from guards.talos import talosctl
+from workflows.verify.appliers.model import Applier
+from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.objects import Object, same_namespace
+from workflows.verify.rules import parallel, topology
+from workflows.verify.rules.changes import both
+from workflows.verify.rules.exempt import run_values
+from workflows.verify.rules.pairs import cluster_of_control_plane
+from workflows.verify.rules.references import TEMPLATE, Reference, cluster_of, references_of, templates_of
+from workflows.verify.rules.talos import configurations
+from workflows.verify.tree import Tree
+from workflows.yamls.located import Node
+
+SIDERO = "metal.sidero.dev"
+TALOSCTL_SECONDS = 120
+"""How long talosctl may validate the configurations of one repository, which may have thousands."""
+
+
+def rules(tree: Tree) -> Iterator[Finding]:
+    """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
+    with _means(tree) as means:
+        reader, chosen = _Reader(tree, means), [each for each in RULES if each not in STEPS]
+        found = [each for at in tree.judged for each in reader.findings(*at, reader.successors(*at), chosen)]
+        found += [each for at in tree.judged for each in reader.findings(*at, reader.unused(at[1]), chosen)]
+    return iter(dict.fromkeys(found))  # pools share templates
+
+
+def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield the version changes that Kubernetes or Cluster API does not support."""
+    now, then = _Reader(tree, Means()), _Reader(before, Means())
+    for (applier, item), (had, old) in both(tree, before):
+        if item.is_a(MACHINE_DEPLOYMENT):
+            found = [replace(each, rolls=True) for each in now.successors(applier, item) if parallel.rolls(item, old)]
+        elif item.is_a(CLUSTER) and _chains_upgrades(topology.class_of(tree, applier, item)):
+            found = []
+        else:
+            pairs = zip(now.successors(applier, item), then.successors(had, old), strict=False)
+            found = [replace(new, before=was) for new, was in pairs if new.is_control_plane][:1]
+        yield from now.findings(applier, item, found, OF_THE_GATE)
+
+
+def _chains_upgrades(of_class: Object | None) -> bool:
+    return bool(of_class and (of_class.root.at("spec", "kubernetesVersions") or of_class.root.at("spec", "upgrade")))
+
+
+@contextmanager
+def _means(tree: Tree) -> Iterator[Means]:
+    def documents(text: Node) -> list[Node]:
+        found, broken = tree.sources.try_inline(text)
+        if broken:
+            raise NotYaml(broken.text, broken.place)
+        return found
+
+    with ExitStack() as stack:
+        program = None
+        with suppress(talosctl.Unavailable):
+            program = _in_time(stack.enter_context(talosctl.session()))
+        yield Means(documents, program)
+
+
+def _in_time(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
+    deadline = time.monotonic() + TALOSCTL_SECONDS
+
+    def get() -> talosctl.Talosctl:
+        if time.monotonic() > deadline:
+            raise talosctl.Unavailable(f"talosctl has had its {TALOSCTL_SECONDS} seconds; verify a smaller folder")
+        return program
+
+    return get
+
+
+@dataclass
+class _Reader:
+    tree: Tree
+    means: Means
+    _owners: dict[int, tuple[Part, Object]] = field(default_factory=dict)
+    """The object of each Part, by the Part's identity."""
+    _used: set[int] = field(default_factory=set)
+
+    def findings(
+        self, applier: Applier, item: Object, successors: Iterable[Successor], chosen: Iterable[findings.Rule]
+    ) -> Iterator[Finding]:
+        for rule, found in (pair for each in successors for pair in judge(each, chosen)):
+            waivers = self._waivers(applier, item) if found.level is findings.Level.ERROR else []
+            level, text = findings.offline(rule, found, waivers)
+            if level is not findings.Level.NOT_CHECKED:
+                report, owner = finding if level is findings.Level.ERROR else warning, self._owners[id(found.of)][1]
+                yield report(rule.in_verify or rule.precondition, owner, found.at.place, text)
+            elif applier.reached:
+                self.tree.not_checked.append(found)
+
+    def successors(self, applier: Applier, item: Object) -> Iterator[Successor]:
+        """Yield the next machine of each pool that the object defines."""
+        if item.is_a(CLUSTER):
+            yield from self._of_topology(applier, item)
+        elif item.is_a(MACHINE_DEPLOYMENT):
+            found = self._successor(applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False)
+            skipped = skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
+            above = None if item.is_empty else self._above(applier, item)
+            yield replace(found, skipped_checks=skipped, control_plane=above)
+        elif item.is_control_plane:
+            path = item.adapter.version_path if item.adapter else ("spec", "version")
+            found = self._successor(applier, item, path, references_of(item), is_control_plane=True)
+            if item.adapter is None:
+                yield found
+                return
+            for spec in configurations(item) or [_at(item, *item.adapter.config_path)]:
+                bootstrap, kind = self._part(item, spec), item.adapter.bootstrap.name
+                yield replace(found, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
+
+    def unused(self, item: Object) -> Iterator[Successor]:
+        """Yield a machine without a version for a template, ServerClass or Server that no pool was seen to use."""
+        if id(item) in self._used:
+            return
+        none = Node("", item.root.place)
+        for part in (self._part(item, spec) for spec in configurations(item)):
+            yield Successor(part, item.group != BOOTSTRAP, none, "TalosConfig", part, means=self.means)
+        if item.group == SIDERO and item.kind in ("ServerClass", "Server"):
+            part = self._part(item, _at(item, "spec"))
+            found = Successor(part, False, none, "TalosConfig", means=self.means)
+            yield replace(found, servers=(part,)) if item.kind == "Server" else replace(found, server_class=part)
+
+    def _of_topology(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
+        if cluster.root.at(*topology.TOPOLOGY) is None:
+            return
+        of_class = topology.class_of(self.tree, applier, cluster)
+        templates = templates_of(of_class) if of_class else {}
+        certain = not any(topology.unseen(self.tree, applier, cluster))
+        roles = [("", "controlPlane", "machineInfrastructure")]
+        roles += [(each.text("class"), "bootstrap", "infrastructure") for each in topology.pools_of(cluster)]
+        for name, *which in dict.fromkeys(roles):
+            named = [templates[name, each] for each in which if (name, each) in templates]
+            version = (*topology.TOPOLOGY, "version")
+            found = self._successor(applier, cluster, version, named, is_control_plane=not name, certain=certain)
+            yield found if certain else replace(found, infrastructure=None)
+
+    def _successor(  # noqa: PLR0913
+        self,
+        applier: Applier,
+        item: Object,
+        version: tuple[str, ...],
+        references: Iterable[Reference],
+        *,
+        is_control_plane: bool,
+        certain: bool = True,
+    ) -> Successor:
+        own = self._part(item, _at(item, "spec"))
+        found = Successor(own, is_control_plane, _at(item, *version), means=self.means)
+        for reference in (each for each in references if each.kind != CLUSTER.name):
+            template = topology.there(self.tree, applier, reference)
+            if reference.kind.endswith("MachineTemplate"):
+                part = self._part(template, _at(template, *TEMPLATE), certain=certain) if template else None
+                found = replace(found, infrastructure_kind=reference.kind, infrastructure=part)
+            else:
+                specs = configurations(template) if template else []
+                part = self._part(template, specs[0], certain=certain) if template and specs else None
+                kind = "TalosConfig" if specs else reference.kind.removesuffix("Template")
+                found = replace(found, bootstrap_kind=kind, bootstrap=part)
+        cluster = self._cluster(applier, item)
+        return replace(
+            found,
+            server_class=self._server_class(applier, found.infrastructure),
+            network=_at(cluster, "spec", "clusterNetwork") if cluster else None,
+        )
+
+    def _server_class(self, applier: Applier, template: Part | None) -> Part | None:
+        name = template.spec.text("serverClassRef", "name") if template else ""
+        found = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
+        return self._part(found[0][1], _at(found[0][1], "spec")) if found else None
+
+    def _cluster(self, applier: Applier, item: Object) -> Object | None:
+        def means(other: Object) -> bool:
+            return other.is_a(CLUSTER) and same_namespace(other.namespace, item.namespace)
+
+        return next((each for _, each in self.tree.meant(applier, self._cluster_name(applier, item), means)), None)
+
+    def _cluster_name(self, applier: Applier, item: Object) -> str:
+        return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(self.tree, applier, item)
+
+    def _above(self, applier: Applier, workers: Object) -> Successor | None:
+        """Return the control plane of a MachineDeployment's cluster, unless several objects may be meant."""
+        cluster = self._cluster(applier, workers)
+        named = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
+        found = self.tree.meant(applier, named, lambda item: item.adapter is not None) if named else []
+        found = found or self.tree.around(applier, _labelled).get(cluster_of(workers) or "\0", [])
+        found = [(by, item) for by, item in found if same_namespace(item.namespace, workers.namespace)]
+        found = [each for each in found if each[0] is applier] or [
+            each for each in found if each[0].realm == applier.realm
+        ]
+        if len(found) != 1 or (adapter := (item := found[0][1]).adapter) is None:
+            return None
+        return Successor(Part(item.kind, item.name, _at(item, "spec")), True, _at(item, *adapter.version_path))
+
+    def _waivers(self, applier: Applier, item: Object) -> list[str]:
+        namespace = item.namespace or applier.namespace
+        return run_values(self.tree, applier, namespace, self._cluster_name(applier, item)).get("waive", "").split(",")
+
+    def _part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
+        part = Part(item.kind, item.name, spec, certain)
+        self._owners[id(part)] = part, item
+        self._used.add(id(item))
+        return part
+
+
+def _labelled(item: Object) -> str:
+    return cluster_of(item) if item.adapter else ""
+
+
+def _at(item: Object, *path: str) -> Node:
+    """Return the value at the path, or an empty one where it would be."""
+    return item.root.at(*path) or Node(None, item.place(*path))
