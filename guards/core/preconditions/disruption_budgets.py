@@ -150,4 +150,20 @@ def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
     if at_best > budget.desired:
         return None
     cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
-    return Obstacle(name, Status.FAILED, cause, "add a replica, or relax the budget")
+    return Obstacle(name, Status.FAILED, cause, _lifted(budget, alive) or "add a replica, or relax the budget")
+
+
+def _lifted(budget: Budget, pods: Sequence[Pod]) -> str:
+    """Return the advice for a budget that an operator owns and that nobody can relax. Empty for any other."""
+    owners, waiver = {pod.controller for pod in pods}, f"disruption-budget/{budget.namespace}"
+    if owners == {"InstanceManager"}:
+        return (
+            "Longhorn's operator lifts it during the drain unless the Node has a last replica, so add a `storage` "
+            f"entry of kind longhorn, or waive {waiver}/instance-manager-* for all Nodes"
+        )
+    if owners == {"Cluster"} and budget.name.endswith("-primary"):
+        return (
+            "CloudNativePG's operator lifts it by a switchover if the database has another instance, so add a "
+            f"`storage` entry of kind cloudnativepg, or waive {waiver}/*-primary"
+        )
+    return ""
