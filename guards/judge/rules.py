@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from guards.judge import images, talos_versions, versions
 from guards.judge.findings import Finding, Rule
 from guards.judge.successor import Successor
+from guards.judge.talos import rules as talos
 
 STEPS = (Rule(versions.minor_skip, "minor-skip"), Rule(versions.downgrade, "downgrade"))
 """The rules that compare a pool with what it was before."""
@@ -20,6 +21,7 @@ RULES: tuple[Rule, ...] = (
     Rule(talos_versions.kubernetes_too_old, "talos-config", "talos-version"),
     Rule(talos_versions.kubernetes_too_new, "talos-config", "talos-version"),
     Rule(talos_versions.talos_older_than_its_configuration, "talos-config", "talos-version"),
+    *talos.RULES,
     Rule(images.os_image, "missing-image"),
     Rule(images.installer_image, "missing-image"),
     Rule(images.kubernetes_image, "missing-image"),

@@ -5,12 +5,11 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import yaml
-
 from guards.core.model import Pool, Strategy
 from guards.core.preconditions.images import Image, Problem
 from guards.parameters import Scope
-from guards.shared.located import Node, Place, written
+from guards.shared import yaml_reading
+from guards.shared.located import Node, Place
 from guards.talos.versions import Minor
 
 if TYPE_CHECKING:
@@ -64,10 +63,10 @@ class NotYaml(ValueError):
 
 
 def parsed(text: Node) -> list[Node]:
-    """Return the YAML documents in a string, all with the string's location. Raises NotYaml."""
+    """Return the YAML documents in a string. Raises NotYaml."""
     try:
-        return [written(each, text.place) for each in yaml.safe_load_all(text.value) if each is not None]
-    except (yaml.YAMLError, RecursionError, ValueError):  # its message quotes the line
+        return list(yaml_reading.documents(text.value, text.place.path, text.place.line))
+    except (yaml_reading.NotYaml, yaml_reading.TooMany, RecursionError, ValueError):  # its message can quote the text
         raise NotYaml("is not YAML", text.place) from None
 
 
@@ -81,6 +80,10 @@ class Means:
     """Returns talosctl, or raises Unavailable."""
     look_up: Callable[[Image], Problem | None] | None = None
     """Returns None if the image exists."""
+    assumes_provider: bool = True
+    """Whether an unknown Talos bootstrap provider counts as the tested one. A run must not fail on that alone."""
+    unfinished: bool = False
+    """Whether the objects may still contain placeholders or encrypted values, as files in git do."""
     kept: dict[Any, Any] = field(default_factory=dict)
     """A cache for slow results. It outlives a Successor, so a key must include all that the result depends on."""
 

@@ -55,6 +55,9 @@ TASK_RESULT = Kind("WorkflowTaskResult", ARGO, "workflowtaskresults", WORKFLOW.v
 LEASE = Kind("Lease", COORDINATION, "leases", ("v1",))
 EVENT = Kind("Event", EVENTS, "events", ("v1",))
 SECRET = Kind("Secret", "", "secrets", ("v1",))
+TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
+TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME = "cabpt-system", "cabpt-controller-manager"
+"""Where the Talos bootstrap provider's manifests put its Deployment."""
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
 
 INFRASTRUCTURE_GROUP = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")

@@ -14,8 +14,10 @@ from guards.kube.errors import Forbidden, KubeError, NotServed, Unauthenticated,
 from guards.kube.fields import mapping
 from guards.kube.ports import Object
 from guards.parameters import Scope
+from guards.probes import talos_inputs
 from guards.probes.context import Context, T
 from guards.shared.located import Node, written
+from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
 
 OF_IMAGES = tuple(each for each in RULES if each.precondition == "missing-image")
@@ -27,7 +29,7 @@ _TEMPLATE = ("spec", "template", "spec")
 def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield what the templates alone show, for a run without talosctl: the errors and warnings of `export`."""
     try:
-        successor = successor_of(context, pool, Means(kept=context.kept))
+        successor = successor_of(context, pool, Means(assumes_provider=False, kept=context.kept))
     except (Unauthenticated, WentBack):
         raise
     except KubeError:  # the probe that asks has read the same objects, and reports this
@@ -65,10 +67,15 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
     config = context.bootstrap_of(pool) if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE else None
     bootstrap = config and Part(*owner, written(config[1], NOWHERE))
     named, infrastructure, server_class = context.infrastructure_of(pool), None, None
+    has_rights = bool(means.talosctl) or Probe.HOSTS in parse_probes(context.parameters.preconditions)
+    servers = None
     with suppress(_Unread):
         infrastructure = _part(named.kind, named.name, _readable(lambda: context.template(named)), *_TEMPLATE)
         name = infrastructure.spec.text("serverClassRef", "name") if infrastructure else ""
-        if name and (means.talosctl or means.look_up):  # only these probes come with the right to read it
+        is_pinned = bool(infrastructure and infrastructure.spec.at("serverRef"))  # then Sidero ignores the class
+        if infrastructure and (name or is_pinned) and has_rights and kind == "TalosConfig" and not means.look_up:
+            servers = talos_inputs.servers(context, pool, infrastructure)
+        if name and not is_pinned and (has_rights or means.look_up):  # only some probes come with that right
             classes = _readable(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
             server_class = _part("ServerClass", name, classes.get(name), "spec")
     return Successor(
@@ -80,7 +87,9 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
         named.kind,
         infrastructure,
         server_class,
-        network=_network(context) if means.talosctl and bootstrap and bootstrap.spec.at("configPatches") else None,
+        servers,
+        network=_network(context) if means.talosctl and kind == "TalosConfig" else None,
+        provider_talos=context.once(talos_inputs.provider_talos) if means.talosctl and kind == "TalosConfig" else None,
         provider=context.parameters.control_plane_provider,
         means=means,
     )

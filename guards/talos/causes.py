@@ -1,7 +1,7 @@
 """Translation of `talosctl` errors into messages that are safe to show. The originals quote patch values, which can be
 secrets.
 
-Only the constant texts of this module and the path of an unknown key are ever returned.
+Only the constant texts of this module, a line number and the path of an unknown key are ever returned.
 """
 
 import json
@@ -39,6 +39,9 @@ _CAUSES = {
     "decode error: yaml": "it is not valid YAML",
     "failed to delete path|patch delete": "`$patch: delete` names something that does not exist",
     "illegal base64": "a certificate or key is not valid base64",
+    "'auto' and 'hostname' cannot|either 'auto' or 'hostname'": "HostnameConfig needs either a hostname or `auto`",
+    "disk selector is (required|invalid)": "a disk selector is missing or invalid",
+    "min size or max size is required": "a volume needs minSize or maxSize",
     "hostname is already set": "machine.network.hostname or stableHostname conflicts with the HostnameConfig document",
     "already set in v1alpha1|conflicting documents": "a setting is in two documents",
     "(only allowed|only be enabled) on control plane|not allowed on non-controlplane": (
@@ -59,7 +62,8 @@ _CAUSES = {
     "image is not valid": "an image reference is invalid",
 }
 """Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
-_WITHHELD = "a setting is invalid (talosctl's message can quote secrets; run `talosctl validate` to see it)"
+WITHHELD = "a setting is invalid"
+_LINE = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
 
 
 def cause(message: str, knows: Callable[[str], bool]) -> str:
@@ -69,7 +73,8 @@ def cause(message: str, knows: Callable[[str], bool]) -> str:
     """
     if unknown := _UNKNOWN_KEYS.match(message):
         return f"unknown key {_first_unknown(unknown[1], unknown[2], knows)}".rstrip()
-    return next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), _WITHHELD)
+    found = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), WITHHELD)
+    return f"{found} in line {line[1]}" if (line := _LINE.search(message)) else found
 
 
 def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:

@@ -14,12 +14,13 @@ from functools import cached_property
 from pathlib import Path
 
 from guards.shared.text import printable
-from guards.talos.versions import minor
 
 SWITCH = "CAPI_ROLLOUT_TALOSCTL"
 """Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
 TIMEOUT = 60
 _UNKNOWN = re.compile(r"unknown keys found|not registered")
+_NO_DISK = re.compile(r"either install disk or diskSelector should be defined|install instructions are required.*")
+_HEADING = re.compile(r"\d+ errors? occurred:$")
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
 
 
@@ -40,19 +41,13 @@ class Base:
     data: str = field(default="", repr=False)
     """The text of a complete Talos configuration to patch. If empty, a configuration is generated."""
     installs: bool = True
-    """Whether the patched configuration must name an install disk."""
+    """Whether to validate for bare metal. A missing install disk is not reported, because Sidero may add it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
     patch: int
     """Index of the patch that makes the configuration invalid, or -1 if it is already invalid without patches."""
-    reason: str = field(repr=False)
-    """The talosctl error message, shortened to one line. It can quote secrets."""
-    conclusive: bool
-    """False if the rejection may be spurious: talosctl is older than the target Talos version and did not recognize a
-    key or kind.
-    """
     message: str = field(default="", repr=False)
     """The full error output of talosctl. It can quote secrets."""
 
@@ -80,10 +75,6 @@ class Talosctl:
             raise Unavailable(f"{self._program} printed no version")
         return found[0]
 
-    def rejection(self, machine_type: str, talos_version: str, patches: Sequence[str]) -> Rejection | None:
-        """Return why Talos rejects a `controlplane` or `worker` configuration with these patches, or None."""
-        return self.rejection_of(Base(machine_type, talos_version), patches)
-
     def rejection_of(self, base: Base, patches: Sequence[str]) -> Rejection | None:
         """Return why Talos rejects this configuration with these patches, or None."""
         message = self._error(base, patches)
@@ -94,9 +85,7 @@ class Talosctl:
         culprit = len(patches) - 1
         while culprit >= 0 and self._error(base, patches[:culprit]) == message:
             culprit -= 1
-        older = (minor(self.version) or (0, 0)) < (minor(base.talos_version) or (0, 0))
-        reason = printable(" ".join(message.split()), 400)
-        return Rejection(culprit, reason, not (older and _UNKNOWN.search(message)), message)
+        return Rejection(culprit, message)
 
     def knows(self, document: str) -> bool:
         """Return whether talosctl recognizes every key in a Talos config document. Invalid values are ignored."""
@@ -120,6 +109,7 @@ class Talosctl:
             *("gen", "config", "validation", "https://127.0.0.1:6443", "--with-secrets", "secrets.yaml"),
             *("--talos-version", base.talos_version, "--output-types", base.machine_type, "--output", name),
             *("--with-docs=false", "--with-examples=false"),
+            *("--install-disk=", "--install-image="),  # the bootstrap provider generates neither
             *([f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}"] if base.kubernetes_version else []),
         )
 
@@ -138,7 +128,7 @@ class Talosctl:
                     f"talosctl ended with code {done.returncode} and no verdict; check its memory and temporary "
                     "folder, or use another version"
                 )
-            self._results[key] = _failure(done) if done.returncode else ""
+            self._results[key] = _without_the_disk(_failure(done)) if done.returncode else ""
         return self._results[key]
 
     def _write(self, name: str, text: str) -> None:
@@ -175,6 +165,14 @@ class Talosctl:
 
 def _failure(done: subprocess.CompletedProcess[str]) -> str:
     return done.stderr.strip() or done.stdout.strip() or f"exit code {done.returncode}"
+
+
+def _without_the_disk(message: str) -> str:
+    """Return the errors other than a missing install disk, without the headings that count them."""
+    if not _HEADING.match(message.partition("\n")[0]):
+        return message
+    lines = (line for line in message.splitlines() if line.strip() and not _HEADING.search(line))
+    return "\n".join(line for line in lines if not _NO_DISK.fullmatch(line.strip("\t* ")))
 
 
 def installed() -> Path:

@@ -41,6 +41,8 @@ class Configured:
         return self._edited(kind, self.simulation.get(kind, namespace, name))
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], Any]) -> Any:
+        if kind.name == "MetalMachineTemplate":  # without a ServerClass; test_live_inputs.py has those
+            return [read({"metadata": {"name": each.name}}) for each in self.simulation.all(kind.name)]
         return self.simulation.list(kind, namespace, labels, lambda item: read(self._edited(kind, item)))
 
     def _edited(self, kind: Kind, item: Object) -> Object:
@@ -91,7 +93,12 @@ def operations(*each: tuple[str, str, Any], **more: Any) -> Object:
 FINE = f"machine: {{env: {{TOKEN: {PLANTED}}}}}"
 HEALTHY = {
     "no patch": {"talosVersion": ""},
-    "the disk comes from a ServerClass": operations(("replace", "/machine/install", {"wipe": False})),
+    "the disk as Sidero's manual sets it": operations(("replace", "/machine/install/disk", "/dev/sda")),
+    "an empty patch on one document": strategic("# nothing"),
+    "a copy of a generated value": {
+        "configPatches": [{"op": "copy", "from": "/cluster/clusterName", "path": "/machine/install/disk"}]
+    },
+    "an anchor that is defined twice": strategic("machine: {env: {A: &a x, B: &a y, C: *a}}"),
     "JSON6902 before a second document": operations(
         ("add", "/machine/network/interfaces", [{"interface": "eth0", "dhcp": True}]),
         ("replace", "/cluster/network/podSubnets/1", "fd00:20::/56"),
@@ -103,7 +110,7 @@ HEALTHY = {
         ("remove", "/machine/network/hostname", None), hostname={"source": "MachineName"}
     ),
     "hostname as a document": {"talosVersion": "v1.12.1", "hostname": {"source": "MachineName"}},
-    "a newer talosVersion": strategic(FINE, talosVersion="v1.99", generateType="join"),
+    "a newer talosVersion": strategic(FINE, talosVersion="v1.13", generateType="join"),
 }
 INVALID = {
     "strategicPatches[1]: unknown key machine.instal;": strategic(FINE, f"machine: {{instal: {{{PLANTED}: a}}}}", FINE),
@@ -117,7 +124,7 @@ INVALID = {
     ),
     "unknown kind": strategic(f"{{apiVersion: v1alpha1, kind: {PLANTED}}}"),
     "wrong type": strategic(f"machine: {{install: {{wipe: {PLANTED}}}}}"),
-    "not valid YAML": strategic(f"machine: *{PLANTED}"),
+    "is not YAML": strategic(f"machine: *{PLANTED}"),
     "machine.type is invalid": strategic(f"machine: {{type: {PLANTED}}}"),
     "validSubnets is invalid": strategic(f"machine: {{kubelet: {{nodeIP: {{validSubnets: [{PLANTED}]}}}}}}"),
     "a setting is invalid": strategic(f"cluster: {{network: {{dnsDomain: '{PLANTED} !'}}}}"),
@@ -126,11 +133,15 @@ INVALID = {
         ("add", "/debug", True), ("add", "/machine/instal", PLANTED), **strategic(FINE)
     ),
     "configPatches[0]: a JSON6902 operation": operations(("add", f"/machine/{PLANTED}/a", PLANTED)),
+    "rejects configPatches[0]: a JSON6902": operations(("remove", "/machine/install/disk", None)),
+    "a disk selector is missing or invalid": strategic(
+        f"machine: {{install: {{diskSelector: {{type: ssd, name: {PLANTED}}}}}}}"
+    ),
     "configPatches[0]: JSON6902 cannot": operations(("add", "/machine/token", PLANTED), talosVersion="v1.12"),
     "conflicts with the HostnameConfig": strategic(
         f"machine: {{network: {{hostname: {PLANTED}}}}}", talosVersion="v1.12"
     ),
-    "rejects data: unknown key machine.tokn;": strategic(
+    "data: unknown key machine.tokn;": strategic(
         FINE, generateType="none", data=f"version: v1alpha1\nmachine: {{tokn: {PLANTED}}}"
     ),
 }
@@ -148,10 +159,11 @@ def test_invalid_patch_fails_the_precondition_without_leaking_config_values(
     real: Path, expected: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     recording = script(tmp_path, f'echo "$@" >> {tmp_path}/argv; exec {real} "$@"')
+    (tmp_path / "argv").touch()
     found = context(recording, **INVALID[expected])
     (outcome,) = evaluated(found)
     assert (outcome.rule, outcome.status) == ("talos-config", Status.FAILED)
-    assert outcome.text.startswith(f"TalosConfigTemplate {outcome.name}: talosctl v")
+    assert outcome.text.startswith(f"TalosConfigTemplate {outcome.name}: ")
     assert expected in outcome.text
     assert PLANTED not in f"{outcome}{capfd.readouterr()}{(tmp_path / 'argv').read_text()}"
 
@@ -169,9 +181,9 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
 @pytest.mark.parametrize(
     ("spec", "status"),
     [
-        (strategic("machine: {fresh: a}", talosVersion="v1.99"), Status.UNKNOWN),
-        (strategic("machine: {fresh: a, install: {image: example.org/installer/0a:v1.99.0}}"), Status.UNKNOWN),
-        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.99"), Status.FAILED),
+        (strategic("machine: {time: {fresh: a}}", talosVersion="v1.13"), Status.UNKNOWN),
+        (strategic("machine: {install: {fresh: a, image: example.org/installer/0a:v1.99.0}}"), Status.UNKNOWN),
+        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.13"), Status.FAILED),
         (operations(("test", "/cluster/clusterName", "homelab")), Status.SKIPPED),
     ],
 )

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
+from guards.shared import yaml_reading as reading
 from tests.verify.test_appliers import set_of
 from tests.verify.trees import CLUSTER, KUSTOMIZED, application, flux, report, said, written
 from workflows.cli import app
@@ -20,7 +21,6 @@ from workflows.verify import deadline, files
 from workflows.verify.appliers import argocd, arrivals, parameters
 from workflows.verify.deadline import at_most
 from workflows.verify.kustomize import generators, operations
-from workflows.yamls import reading
 
 CHART = {"chart/Chart.yaml": "name: lab\n", "chart/templates/x.yaml": "{{ x }}\n"}
 

@@ -1,12 +1,14 @@
-"""Validation of a single Talos config patch document: each fault has a line, the value found and the value expected."""
+"""Validation of a single Talos config patch document: each fault has a line, and quotes no value."""
 
 import pytest
 
-from workflows.talos.patches import faults, minor
+from guards.judge.talos.patches import faults
+from guards.talos.versions import minor
 from workflows.yamls.reading import documents
 
 SECTIONS = "version, debug, persist, machine, cluster"
 EMPTIED = "removes the generated configuration, so no machine could boot"
+NO_VALUE = "operation has no value"
 HALF = "a Talos document needs both apiVersion and kind; this patch has only one"
 
 
@@ -36,27 +38,26 @@ def test_valid_talos_patch_has_no_faults(text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("[]", [(1, "the patch is an empty list, expected operations")]),
-        ("x" * 50, [(1, f"the strategic patch is '{'x' * 40}', expected a mapping of {SECTIONS}")]),
+        ("x" * 50, [(1, f"the strategic patch has no keys, expected a mapping of {SECTIONS}")]),
         ("kind: X", [(1, HALF)]),
         ("apiVersion: v1", [(1, HALF)]),
-        ("$patch: delete", [(1, f"$patch: delete of everything {EMPTIED}")]),
+        ("$patch: delete", [(1, f"$patch of everything {EMPTIED}")]),
         (
             "machine: {}\nspec: {}\nnodes: {}",
             [
-                (2, f"spec is not part of a Talos configuration, expected {SECTIONS}, or apiVersion and kind"),
-                (3, f"nodes is not part of a Talos configuration, expected {SECTIONS}, or apiVersion and kind"),
+                (2, f"unknown key spec; expected {SECTIONS}, or apiVersion and kind"),
+                (3, f"unknown key nodes; expected {SECTIONS}, or apiVersion and kind"),
             ],
         ),
-        (f"machine: {'x' * 50}", [(1, f"machine is '{'x' * 40}', expected a mapping")]),
+        (f"machine: {'x' * 50}", [(1, "machine is not a mapping")]),
         (
             "cluster:\n  $patch: delete\n  etcdd: {}",
-            [(1, f"$patch: delete of cluster {EMPTIED}"), (3, "etcdd is not a field of cluster, did you mean etcd?")],
+            [(1, f"$patch of cluster {EMPTIED}"), (3, "unknown key cluster.etcdd; the closest is etcd")],
         ),
-        ("- {op: put, path: /a}", [(1, "op is 'put', expected add, replace, remove, move, copy, test, with a path")]),
-        ("- {op: add}", [(1, "op is 'add', expected add, replace, remove, move, copy, test, with a path")]),
-        ("- {op: test, path: a}", [(1, "path is 'a', expected one that begins with /")]),
-        ("- {op: add, path: /a}\n- {op: replace, path: /b}", [(1, "add /a has no value"), (2, "replace /b has no value")]),
+        ("- {op: put, path: /a}", [(1, "an operation needs an op (add, replace, remove, move, copy, test) with a path")]),
+        ("- {op: add}", [(1, "an operation needs an op (add, replace, remove, move, copy, test) with a path")]),
+        ("- {op: test, path: a}", [(1, "the path of an operation must begin with /")]),
+        ("- {op: add, path: /a}\n- {op: replace, path: /b}", [(1, f"the add {NO_VALUE}"), (2, f"the replace {NO_VALUE}")]),
         ("- {op: add, path: /machine, value: 1}", [(1, f"add of /machine {EMPTIED}")]),
         ("- {op: replace, path: /cluster, value: 1}", [(1, f"replace of /cluster {EMPTIED}")]),
         ("- {op: move, from: /a, path: /}", [(1, f"move of / {EMPTIED}")]),

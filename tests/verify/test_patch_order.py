@@ -10,7 +10,7 @@ import yaml
 
 from tests.verify.trees import CLUSTER, SETTINGS, application, committed, ruled, written
 from workflows.plan.files import read
-from workflows.verify.rules.talos_patches import patches
+from workflows.verify.rules.successors import rules as patches
 
 OPERATIONS = [{"op": "add", "path": "/machine/install/disk", "value": "/dev/vda"}]
 JSON6902 = {"configPatches": OPERATIONS}
@@ -108,3 +108,16 @@ def test_plan_rejects_a_talos_upgrade_that_is_incompatible_with_the_config_patch
     assert errors(old.replace("v1.34.1", "v1.34.2")) == []
     (error,) = errors(old.replace("talosVersion: v1.11", "talosVersion: v1.12"))
     assert f"{kind} any" in error
+
+
+@pytest.mark.parametrize(("tag", "fails"), [("v0.6.10", True), ("v0.6.11", False), ("latest", False)])
+def test_bootstrap_provider_in_the_repository_must_know_each_document(tag: str, fails: bool, tmp_path: Path) -> None:
+    containers = [{"image": f"ghcr.io/siderolabs/cluster-api-talos-controller:{tag}"}]
+    provider = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "cabpt"}}
+    provider |= {"spec": {"template": {"spec": {"containers": containers}}}}
+    config = {"talosVersion": "v1.11", "strategicPatches": ["{apiVersion: v1alpha1, kind: LinkConfig, name: eth0}"]}
+    assert found(tmp_path, [*pool("a", config, {}), provider]) == ({("TalosControlPlane", "error")} if fails else set())
+
+
+def test_hostname_source_without_a_talos_version_is_an_error(tmp_path: Path) -> None:
+    assert found(tmp_path, pool("a", {"hostname": {"source": "MachineName"}}, {})) == {("TalosControlPlane", "error")}

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from guards.judge.talos.releases import FIELDS, TESTED
 from guards.judge.talos_versions import SUPPORTED
 from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
-from workflows.talos.patches import FIELDS, TESTED
 
 V1BETA1 = """
   infrastructureTemplate:
@@ -34,7 +34,7 @@ def patched(entries: str) -> str:
     [
         "machine: {install: {disk: /dev/sda}}",
         "version: v1alpha1\ncluster: {apiServer: {}}\nmachine: {}",
-        "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: x",
+        "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: x\nauto: off",
         "machine: {}\n---\napiVersion: v1alpha1\nkind: WatchdogTimerConfig\ndevice: /dev/watchdog0",
         "apiVersion: v1alpha1\nkind: HostnameConfig\n$patch: delete",
         "machine: {network: {$patch: delete}}",
@@ -52,13 +52,13 @@ def _block(entry: str) -> str:
 @pytest.mark.parametrize(
     ("entry", "line", "text"),
     [
-        ("machine: {}\nspec: {}", 1, "spec is not part of"),
+        ("machine: {}\nspec: {}", 1, "unknown key spec"),
         ("{}", 0, "expected a mapping"),
         ("machine: {a: 1", 0, "is not YAML"),
         ("machine: {}\nmachine: {}", 1, "is not YAML: key 'machine' is given twice"),
-        ("machine: {}\ncluster: []", 1, "cluster is '[]', expected a mapping"),
-        ("cluster:\n  apiserver: {}", 1, "apiserver is not a field of cluster, did you mean apiServer?"),
-        ("debug: true\ncluster: {$patch: replace}", 1, "$patch: replace of cluster removes"),
+        ("machine: {}\ncluster: []", 1, "cluster is not a mapping"),
+        ("cluster:\n  apiserver: {}", 1, "unknown key cluster.apiserver; the closest is apiServer"),
+        ("debug: true\ncluster: {$patch: replace}", 1, "$patch of cluster removes"),
         ("- {op: remove, path: /machine}", 0, "remove of /machine removes"),
         ("- {op: test}", 0, "with a path"),
     ],

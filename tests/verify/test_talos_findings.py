@@ -7,8 +7,8 @@ import pytest
 
 from tests.verify.test_talos import patched, tree
 from tests.verify.trees import CLUSTER, application, line_of, report, ruled
+from workflows.verify.rules.successors import rules as patches
 from workflows.verify.rules.successors import rules as versions
-from workflows.verify.rules.talos_patches import patches
 
 KINDS = ("kind: TalosConfigTemplate\nmetadata", "kind: MachineDeployment\nmetadata")
 
@@ -51,7 +51,7 @@ def test_invalid_yaml_is_reported_both_inside_a_talos_patch_and_later_in_the_sam
     """
     entries = "        - |\n          machine: {'a;b': 1, 'a;b': 2}\n        - |\n          machine: {}\n"
     found = report(tree(tmp_path, f"{patched(entries)}---\na: 1\na: 2\n")).findings
-    assert [(each.rule, each.text.partition(": ")[2]) for each in found] == [
+    assert [(each.rule, each.text.partition("YAML: ")[2].partition("; correct")[0]) for each in found] == [
         ("talos-patch", "key 'a;b' is given twice"),
         ("not-yaml", "key 'a' is given twice; nothing after it is verified"),
     ]
@@ -64,4 +64,4 @@ def test_verify_reports_a_talos_patches_field_that_is_not_a_list(key: str, tmp_p
     text = CLUSTER.replace(old[0], f"      {key}: 'machine: {{install: {{disk: /dev/disk/by-id/nvme-1}}}}'\n")
     (found,) = ruled(tmp_path, {"x.yaml": text}, patches)
     assert line_of(found).startswith(f"      {key}: ")
-    assert found.text == f"{key} is 'machine: {{install: {{disk: /dev/disk/by-i', expected a list"
+    assert found.text.startswith(f"{key} is not a list;")

@@ -11,8 +11,8 @@ from workflows.verify.rules.appliers import unread
 from workflows.verify.rules.health_checks import health_checks
 from workflows.verify.rules.pools import pools
 from workflows.verify.rules.references import references
+from workflows.verify.rules.successors import rules as patches
 from workflows.verify.rules.successors import rules as versions
-from workflows.verify.rules.talos_patches import patches
 
 BOOTSTRAP, METAL = "bootstrap.cluster.x-k8s.io/v1beta1", "infrastructure.cluster.x-k8s.io/v1beta1"
 

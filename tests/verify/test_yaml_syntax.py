@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from workflows.yamls import reading
+from guards.shared import yaml_reading as reading
 from workflows.yamls.located import Node
 from workflows.yamls.reading import Budget, NotYaml, TooMany, documents
 

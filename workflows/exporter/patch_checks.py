@@ -5,19 +5,19 @@ It is not part of `Site.load`, because `status`, `brake` and the other commands 
 
 import json
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 
 from guards.judge.findings import Finding, Level, not_checked, offline
 from guards.judge.rules import judge
 from guards.judge.successor import Means
+from guards.judge.talos.rules import rejected_by_talosctl
+from guards.judge.talos.validation import WITHOUT_TALOSCTL
 from guards.talos import talosctl
 from workflows.exporter.successors import successor_of
 from workflows.site import Cluster, Pool, Site, SiteError
 from workflows.site.patch_source import KEEP_BOM, PatchSource
 from workflows.site.patch_values import respelled
-from workflows.talos.configuration import Configuration
-from workflows.talos.patches import Fault, faults
 from workflows.yamls.input_files import BOM, MIB, OverLimit, parse
 from workflows.yamls.located import Place
 from workflows.yamls.reading import NotYaml
@@ -86,12 +86,11 @@ def check_patches(site: Site, exported: ExportedPatches, only: str | None = None
         _check_size(each, found)
         _check_spelling(each, found)
         _check_boms(each, exported, found)
-        _check_known_faults(each, found)
-    _judge(site, pools, found)
-    validation = _validate(patched, found) if patched and not found.errors else ""
+    validation = _judge(site, pools, found)
     if found.errors:
         raise BadPatches(_lines(found.errors))
-    return [f"warning: {line}" for line in _lines(found.warnings)], validation, not_checked(found.not_checked)
+    warnings = [f"warning: {line}" for line in _lines(found.warnings)]
+    return warnings, validation if patched else "", not_checked(found.not_checked)
 
 
 def _lines(messages: dict[str, list[str]]) -> list[str]:
@@ -162,61 +161,28 @@ def _check_boms(patched: _Patched, exported: ExportedPatches, found: _Findings) 
             found.add(patched.pool, source.place, text)
 
 
-def _judge(site: Site, pools: Sequence[_Patched], found: _Findings) -> None:
+def _judge(site: Site, pools: Sequence[_Patched], found: _Findings) -> str:
+    """Apply the rules, and return whether talosctl has validated the patches, as a message."""
     with ExitStack() as stack:
-        means = Means()
-        with suppress(talosctl.Unavailable):
+        try:
             program = stack.enter_context(talosctl.session())
-            means = Means(talosctl=lambda: program)
+            validation = f"Talos patches validated with talosctl {program.version}" if pools else ""
+            means = Means(talosctl=lambda: program, unfinished=True)
+        except talosctl.Unavailable as reason:
+            means = Means(unfinished=True)
+            validation = (
+                f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
+                "invalid values (docs/configuration.md)"
+            )
         for each in pools:
             waivers = (*site.preconditions.waive, *each.cluster.preconditions.waive)
             for rule, finding in judge(successor_of(site, each.cluster, each.pool, each.sources, means)):
                 level, text = offline(rule, finding, waivers)
+                if finding.text == WITHOUT_TALOSCTL:
+                    continue
+                validation = "" if means.talosctl and rule.name == rejected_by_talosctl.__name__ else validation
                 if level is Level.NOT_CHECKED:
                     found.not_checked.append(finding)
                 else:
                     found.add(each.pool, finding.at.place, text, error=level is Level.ERROR)
-
-
-def _check_known_faults(patched: _Patched, found: _Findings) -> None:
-    version = patched.pool.talos_version
-    assert version  # an exported pool is complete
-    configuration = Configuration.generated(version)
-    errors: list[Fault] = []
-    for document in (document for source in patched.sources for document in source.documents):
-        errors += [*faults(document, version), *configuration.refuses(document)]
-        configuration = configuration.patched(document)
-    for node, text in (*errors, *configuration.errors()):
-        found.add(patched.pool, node.place, text)
-    for node, text in configuration.warnings():
-        found.add(patched.pool, node.place, text, error=False)
-
-
-def _validate(pools: Sequence[_Patched], found: _Findings) -> str:
-    try:
-        with talosctl.session() as program:
-            verdicts = [_ask(program, each, found) for each in pools]
-            return f"Talos patches validated with talosctl {program.version}" if all(verdicts) else ""
-    except talosctl.Unavailable as reason:
-        return (
-            f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
-            "invalid values (docs/configuration.md)"
-        )
-
-
-def _ask(program: talosctl.Talosctl, patched: _Patched, found: _Findings) -> bool:
-    """Return whether talosctl accepts the pool's patches."""
-    pool = patched.pool
-    machine_type = "controlplane" if pool is patched.cluster.control_plane else "worker"
-    assert pool.talos_version
-    rejection = program.rejection(machine_type, pool.talos_version, pool.strategic_patches)
-    if rejection is None:
-        return True
-    advice = (
-        f"If the machines run a Talos that accepts it, set {talosctl.SWITCH} to that talosctl, or to off"
-        if rejection.conclusive
-        else f"Unless that is new in Talos {pool.talos_version}, new machines get no configuration: upgrade talosctl"
-    )
-    text = f"talosctl {program.version} rejects the patch: {rejection.reason}. {advice}"
-    found.add(pool, patched.sources[rejection.patch].place, text, error=rejection.conclusive)
-    return False
+    return validation

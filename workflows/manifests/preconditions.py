@@ -2,7 +2,16 @@
 
 from collections.abc import Iterator
 
-from guards.kube.access import BOOTSTRAP, INFRASTRUCTURE, METAL3, SIDERO, Rule, pluralized
+from guards.kube.access import (
+    BOOTSTRAP,
+    INFRASTRUCTURE,
+    METAL3,
+    SIDERO,
+    TALOS_PROVIDER,
+    TALOS_PROVIDER_NAME,
+    Rule,
+    pluralized,
+)
 from guards.shared.preconditions import PER_MACHINE, parse_probes
 from workflows.site import Site
 from workflows.site.clusters import Cluster
@@ -32,8 +41,14 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
     if site.preconditions.hosts:
         yield from _hosts(cluster)
-    if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
+    on_sidero = any(each.machines == "MetalMachine" for each in cluster.infrastructure)
+    if site.preconditions.images and on_sidero:
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
+    if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:
+        # A Role could not be applied where the provider's namespace has another name.
+        yield CLUSTER_WIDE, Rule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), ("get",), (TALOS_PROVIDER_NAME,))
+        if on_sidero:
+            yield CLUSTER_WIDE, Rule(SIDERO, ("servers", "serverclasses"), _LIST)
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:

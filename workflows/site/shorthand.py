@@ -4,8 +4,8 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from guards.judge.talos.patches import faults
 from workflows.site.patch_source import PatchSource, PatchSources, read_patch
-from workflows.talos.patches import faults
 from workflows.yamls.input_files import OverLimit
 from workflows.yamls.located import Node, Place
 from workflows.yamls.reading import NotYaml
@@ -104,7 +104,7 @@ class _Patches:
             reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
             self._report(entry.place, f"{self._folder / entry.text('file')} cannot be read ({reason})")
         else:
-            if not source.documents:
+            if not source.documents or source.documents[0].value == []:
                 self._report(entry.place, "the patch is empty")
         for document in source.documents:
             for node, fault in faults(document, talos_version):

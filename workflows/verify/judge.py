@@ -26,7 +26,6 @@ from workflows.verify.rules import (
     references,
     secrets,
     successors,
-    talos_patches,
     waves,
 )
 from workflows.verify.settings import excluded
@@ -55,7 +54,6 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     waves.waves,
     health.health,
     health_checks.health_checks,
-    talos_patches.patches,
     successors.rules,
     references.references,
     argo.lock,

@@ -57,8 +57,8 @@ def site_with(folder: Path, patches: list[str], talos: str = "v1.12") -> Site:
     return Site.load(path)
 
 
-def checked(site: Site) -> tuple[list[str], str]:
-    return check_patches(site, lambda cluster, pool: None)[:2]
+def checked(site: Site) -> tuple[list[str], str, list[str]]:
+    return check_patches(site, lambda cluster, pool: None)
 
 
 def refused(site: Site) -> list[int]:
@@ -87,7 +87,7 @@ def test_talosctl_rejects_the_same_talos_patches_as_the_built_in_checks(tmp_path
     with talosctl.session() as program:
         for case, (talos, patches, culprit) in KNOWN.items():
             texts = site_with(tmp_path, patches, talos).clusters[0].workers[0].strategic_patches
-            rejection = program.rejection("worker", talos, texts)
+            rejection = program.rejection_of(talosctl.Base("worker", talos), texts)
             assert (rejection and rejection.patch) == culprit, (case, rejection)
 
 
@@ -99,7 +99,7 @@ def test_export_rejects_a_patch_that_uses_the_generic_installer_image_for_talos_
 
 def test_export_warns_if_a_talos_patch_would_fail_with_a_newer_bootstrap_provider(tmp_path: Path) -> None:
     kubelet = "machine: {kubelet: {clusterDNS: [10.0.0.10]}}"
-    (warning,), _ = checked(site_with(tmp_path, [kubelet], "v1.14"))
+    (warning,), *_ = checked(site_with(tmp_path, [kubelet], "v1.14"))
     assert "KubeletConfig" in warning
     assert checked(site_with(tmp_path, [kubelet], "v1.13"))[0] == []
     assert refused(site_with(tmp_path, [kubelet, "{apiVersion: v1alpha1, kind: KubeletConfig}"], "v1.14")) == [0]
@@ -112,7 +112,7 @@ def test_export_warns_if_a_talos_patch_would_fail_with_a_newer_bootstrap_provide
         "machine: {nodeLabels: {enabled: %s}}",
         "machine: {install: {extraKernelArgs: [a, %s]}}",
         "{machine: {env: {a: &a 1, mode: &b %s}}, cluster: {clusterName: *a}}",
-        "{apiVersion: v1alpha1, kind: HostnameConfig, auto: %s}",
+        "{apiVersion: v1alpha1, kind: WatchdogTimerConfig, device: %s}",
         "[{op: add, path: /machine/sysctls/port, value: %s}]",
     ],
 )
@@ -185,7 +185,7 @@ def test_talosctl_rejects_invalid_patches_that_built_in_checks_miss(patch: str, 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
 def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos_version(tmp_path: Path) -> None:
-    (warning,), validation = checked(site_with(tmp_path, ["machine: {install: {fresh: a}}"], "v1.99"))
+    (warning,), validation, _ = checked(site_with(tmp_path, ["machine: {install: {fresh: a}}"], "v1.99"))
     assert ("fresh" in warning, validation) == (True, "")
     assert refused(site_with(tmp_path, ["machine: {install: {wipe: 3}}"], "v1.99")) == [0]
 
@@ -193,7 +193,7 @@ def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
 def test_talosctl_accepts_example_patches_combined_with_server_class_patches(site: Site, repository: Path) -> None:
-    warnings, validation = checked(site)
+    warnings, validation, _ = checked(site)
     assert (warnings, "validated with talosctl" in validation) == ([], True)
     (cluster,) = site.clusters
     classes = yaml.safe_load_all((repository / "overlay/management/homelab/server-classes.yaml").read_text())
@@ -205,4 +205,4 @@ def test_talosctl_accepts_example_patches_combined_with_server_class_patches(sit
             operations = [json.dumps(spec["configPatches"])] if "configPatches" in spec else []
             patches = [*pool.strategic_patches, *operations, *spec.get("strategicPatches", [])]
             assert len(patches) > len(pool.strategic_patches)
-            assert program.rejection(machine_type, pool.talos_version, patches) is None
+            assert program.rejection_of(talosctl.Base(machine_type, pool.talos_version), patches) is None

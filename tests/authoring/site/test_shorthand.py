@@ -41,15 +41,15 @@ PATCH = 'machine: {sysctls: {a: "1"}}\n'
 MISTAKES = {
     "a field that Talos has not": (
         "- machine: {instal: {}}",
-        "19: instal is not a field of machine, did you mean install?",
+        "19: unknown key machine.instal; the closest is install",
     ),
-    "in a text, where it stands": ("- |\n  machine:\n    instal: {}", "21: instal is not a field of machine"),
-    "in a file": ("- file: bad.yaml", "/bad.yaml:2: kubelt is not a field of machine, did you mean kubelet?"),
+    "in a text, where it stands": ("- |\n  machine:\n    instal: {}", "21: unknown key machine.instal"),
+    "in a file": ("- file: bad.yaml", "/bad.yaml:2: unknown key machine.kubelt; the closest is kubelet"),
     "no such file": ("- file: none.yaml", "/none.yaml cannot be read (No such file or directory)"),
     "no YAML": ('- "machine: ["', ": the patch is not YAML: "),
     "nothing": ('- ""', "19: the patch is empty"),
-    "an operation": ("- - {op: ad, path: /machine/time}", "19: op is 'ad', expected add, replace, "),
-    "no patch at all": ("- 3", "19: the strategic patch is '3', expected a mapping of "),
+    "an operation": ("- - {op: ad, path: /machine/time}", "19: an operation needs an op (add, replace, "),
+    "no patch at all": ("- 3", "19: the strategic patch has no keys, expected a mapping of "),
 }
 
 
@@ -110,7 +110,7 @@ def test_error_in_the_pool_defaults_is_reported_once_not_once_per_pool(tmp_path:
         load(path)
 
     assert str(caught.value).splitlines()[1:] == [
-        f"  {path}:6: tim is not a field of machine, did you mean time?",
+        f"  {path}:6: unknown key machine.tim; the closest is time",
         f"  {path}:4: defaults.talosVersion: seen '1.13', expected a Talos version that starts with v, like v1.10",
     ]
 

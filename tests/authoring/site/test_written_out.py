@@ -45,7 +45,7 @@ def test_pools_inherit_defaults_unless_they_override_them() -> None:
 def test_talos_patches_under_the_defaults_key_are_validated_even_if_the_config_has_no_pools() -> None:
     found, mistakes = read("defaults:\n  strategicPatches:\n  - machine: {}\n  - machin: {}\n", Path("/"))
     assert found["defaults"]["strategicPatches"] == ["machine: {}\n", "machin: {}\n"]
-    assert [each.split(",")[0] for each in mistakes] == ["f:4: machin is not part of a Talos configuration"]
+    assert [each.split(",")[0] for each in mistakes] == ["f:4: unknown key machin; expected version"]
 
 
 def test_patches_of_a_pool_come_after_those_of_the_defaults() -> None:
@@ -78,7 +78,7 @@ def test_patch_can_be_loaded_from_file_relative_to_config(tmp_path: Path) -> Non
 
 
 POOL = "clusters:\n- workers:\n  - strategicPatches:\n"
-UNKNOWN = "instal is not a field of machine, did you mean install?"
+UNKNOWN = "unknown key machine.instal; the closest is install"
 
 
 @pytest.mark.parametrize(
@@ -113,13 +113,13 @@ def test_patch_is_validated_against_its_pools_talos_version() -> None:
     patch = {"strategicPatches": [{"machine": {"fresh": {}}}]}
     assert len(pools({"talosVersion": "v1.14"}, patch)) == 2, "a later one may have more fields"
     text = f"{POOL}    - machine: {{fresh: 1}}\n    talosVersion: v1.13"
-    assert read(text, Path("/"))[1] == ["f:4: fresh is not a field of machine, did you mean features?"]
+    assert read(text, Path("/"))[1] == ["f:4: unknown key machine.fresh; the closest is features"]
 
 
 def test_error_in_patch_shared_by_several_pools_is_reported_once() -> None:
     text = f"{POOL}    - a: 1\n  - strategicPatches: [b: 1]\n"
     shared = text.replace("  - strat", "  - &a\n    strat", 1) + "  - *a\n  controlPlane: *a"
     assert [each.split(",")[0] for each in read(shared, Path("/"))[1]] == [
-        "f:5: a is not part of a Talos configuration",
-        "f:6: b is not part of a Talos configuration",
+        "f:5: unknown key a; expected version",
+        "f:6: unknown key b; expected version",
     ]

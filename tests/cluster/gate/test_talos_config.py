@@ -13,7 +13,7 @@ from tests.cluster.management import Run, wait_for
 pytestmark = pytest.mark.cluster("capi")
 
 PLANTED = "hunter2-planted"
-CAUSE = "rejects strategicPatches[0]: unknown key machine.instal;"
+CAUSE = "strategicPatches[0]: unknown key machine.instal;"
 
 
 def commit(lab: Lab, key: str) -> Run:

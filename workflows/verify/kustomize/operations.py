@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from workflows.talos.patches import VERBS
+from guards.judge.talos.patches import VERBS
 from workflows.verify.kustomize.merge import NoFit
 from workflows.yamls.located import Node
 from workflows.yamls.reading import TooMany

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from guards.judge import findings
 from guards.judge.rules import OF_THE_GATE, RULES, STEPS, judge
 from guards.judge.successor import Means, NotYaml, Part, Successor
+from guards.judge.talos import rules as talos
 from guards.kube.access import BOOTSTRAP, CLUSTER, MACHINE_DEPLOYMENT
 from guards.kube.capi.rows import skipped_checks
 from guards.shared.naming import SKIP_CHECKS
@@ -15,7 +16,7 @@ from guards.talos import talosctl
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object, same_namespace
-from workflows.verify.rules import parallel, topology
+from workflows.verify.rules import parallel, talos_inputs, topology
 from workflows.verify.rules.changes import both
 from workflows.verify.rules.exempt import run_values
 from workflows.verify.rules.pairs import cluster_of_control_plane
@@ -33,7 +34,9 @@ def rules(tree: Tree) -> Iterator[Finding]:
     """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
     with _means(tree) as means:
         reader, chosen = _Reader(tree, means), [each for each in RULES if each not in STEPS]
-        found = [each for at in tree.judged for each in reader.findings(*at, reader.successors(*at), chosen)]
+        pools = [(at, list(reader.successors(*at))) for at in tree.judged]
+        reader.find_servers_that_fit(each for _, successors in pools for each in successors)
+        found = [each for at, successors in pools for each in reader.findings(*at, successors, chosen)]
         found += [each for at in tree.judged for each in reader.findings(*at, reader.unused(at[1]), chosen)]
     return iter(dict.fromkeys(found))  # pools share templates
 
@@ -68,7 +71,7 @@ def _means(tree: Tree) -> Iterator[Means]:
         program = None
         with suppress(talosctl.Unavailable):
             program = _in_time(stack.enter_context(talosctl.session()))
-        yield Means(documents, program)
+        yield Means(documents, program, unfinished=True)
 
 
 def _in_time(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
@@ -89,6 +92,13 @@ class _Reader:
     _owners: dict[int, tuple[Part, Object]] = field(default_factory=dict)
     """The object of each Part, by the Part's identity."""
     _used: set[int] = field(default_factory=set)
+    _fit: set[int] = field(default_factory=set)
+    """The Servers whose patches work for some pool that may be given them."""
+
+    def find_servers_that_fit(self, successors: Iterable[Successor]) -> None:
+        for each in (each for each in successors if each.servers):
+            broken = {id(found.of) for _, found in judge(each, talos.RULES) if found.level is findings.Level.ERROR}
+            self._fit |= {id(self._owners[id(part)][1]) for part in each.servers or () if id(part) not in broken}
 
     def findings(
         self, applier: Applier, item: Object, successors: Iterable[Successor], chosen: Iterable[findings.Rule]
@@ -96,6 +106,9 @@ class _Reader:
         for rule, found in (pair for each in successors for pair in judge(each, chosen)):
             waivers = self._waivers(applier, item) if found.level is findings.Level.ERROR else []
             level, text = findings.offline(rule, found, waivers)
+            may_be_spared = not found.of.certain and id(self._owners[id(found.of)][1]) in self._fit
+            if level is findings.Level.ERROR and may_be_spared:
+                level, text = findings.Level.WARNING, f"if {item.kind} {item.name} is given it: {found.text}"
             if level is not findings.Level.NOT_CHECKED:
                 report, owner = finding if level is findings.Level.ERROR else warning, self._owners[id(found.of)][1]
                 yield report(rule.in_verify or rule.precondition, owner, found.at.place, text)
@@ -170,14 +183,19 @@ class _Reader:
                 kind = "TalosConfig" if specs else reference.kind.removesuffix("Template")
                 found = replace(found, bootstrap_kind=kind, bootstrap=part)
         cluster = self._cluster(applier, item)
+        server_class, servers = self._server_class(applier, found.infrastructure), []
+        if found.infrastructure and found.infrastructure_kind == "MetalMachineTemplate":
+            servers = list(talos_inputs.servers(self.tree, applier, found.infrastructure, server_class))
         return replace(
             found,
-            server_class=self._server_class(applier, found.infrastructure),
+            server_class=server_class,
+            servers=tuple(self._part(each, _at(each, "spec"), certain=sure) for each, sure in servers) or None,
+            provider_talos=talos_inputs.provider_talos(self.tree, applier),
             network=_at(cluster, "spec", "clusterNetwork") if cluster else None,
         )
 
     def _server_class(self, applier: Applier, template: Part | None) -> Part | None:
-        name = template.spec.text("serverClassRef", "name") if template else ""
+        name = template.spec.text("serverClassRef", "name") if template and not template.spec.at("serverRef") else ""
         found = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
         return self._part(found[0][1], _at(found[0][1], "spec")) if found else None
 

@@ -1,0 +1,91 @@
+"""What each release of Talos and of its bootstrap provider knows."""
+
+import re
+
+from guards.talos.versions import Minor
+
+TESTED: Minor = (1, 13)
+"""The Talos version that the tested bootstrap provider is built on."""
+HOSTNAME_DOCUMENT: Minor = (1, 12)
+"""The first talosVersion that generates a HostnameConfig and `grubUseUKICmdline: true`."""
+
+FIELDS = {
+    "machine": frozenset(
+        {
+            *("type", "token", "ca", "acceptedCAs", "certSANs", "controlPlane", "kubelet", "pods", "network", "disks"),
+            *("install", "files", "env", "time", "sysctls", "sysfs", "registries", "systemDiskEncryption", "features"),
+            *("udev", "logging", "kernel", "seccompProfiles", "baseRuntimeSpecOverrides", "nodeLabels"),
+            *("nodeAnnotations", "nodeTaints"),
+        }
+    ),
+    "cluster": frozenset(
+        {
+            *("id", "secret", "controlPlane", "clusterName", "network", "token", "aescbcEncryptionSecret"),
+            *("secretboxEncryptionSecret", "ca", "acceptedCAs", "aggregatorCA", "serviceAccount", "apiServer"),
+            *("controllerManager", "proxy", "scheduler", "discovery", "etcd", "coreDNS", "externalCloudProvider"),
+            *("extraManifests", "extraManifestHeaders", "inlineManifests", "adminKubeconfig"),
+            *("allowSchedulingOnMasters", "allowSchedulingOnControlPlanes"),
+        }
+    ),
+}
+"""The fields that Talos allows in the `machine` and `cluster` sections of its main config document.
+
+Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file.
+"""
+
+_KINDS = {
+    (1, 10): "Ethernet PCIDriverRebind UserVolume",
+    (1, 11): "ExistingVolume RawVolume SwapVolume Zswap",
+    (1, 12): (
+        "Bond Bridge DHCPv4 DHCPv6 DummyLink HCloudVIP Hostname Layer2VIP Link LinkAlias OOM RegistryAuth "
+        "RegistryMirror RegistryTLS Resolver StaticHost TimeSync VLAN Wireguard"
+    ),
+    (1, 13): "BlackholeRoute Environment ExternalVolume ImageVerification KubeSpan RoutingRule TCPProbe VRF",
+    (1, 14): (
+        "BGPInstance CRIBaseRuntimeSpec CRICustomization Container DiscoveryIdentity DiscoveryService EtcFile "
+        "FilesystemScrub FilesystemTrim HTTPProbe ImageCache KernelModule KubeAPIServer KubeAPIServerCA "
+        "KubeAdmissionControl KubeAggregatorCA KubeAuditPolicy KubeAuthentication KubeAuthorizer KubeCluster "
+        "KubeControllerManager KubeCoreDNS KubeCredentialProvider KubeEtcdEncryption KubeExternalManifest "
+        "KubeFlannelCNI KubeInlineManifest KubeNetwork KubeNode KubePrism KubeProxy KubeScheduler KubeServiceAccount "
+        "KubeStaticPod KubeTalosAPIAccess Kubelet LVMLogicalVolume LVMVolumeGroup RAIDArray SecurityProfile Sysctl "
+        "Sysfs UdevRules UnattendedInstall Veth"
+    ),
+}
+NEW_KINDS = {f"{name}Config": since for since, names in _KINDS.items() for name in names.split()}
+"""The first Talos version of each document kind that is newer than v1.9.
+
+Source: the kinds registered in talos/pkg/machinery/config/types, up to v1.14.0-rc.1.
+"""
+NEW_KEYS: dict[tuple[str, ...], Minor] = {
+    ("machine", "install", "grubUseUKICmdline"): (1, 12),
+    ("machine", "network", "kubespan", "filters", "excludeAdvertisedNetworks"): (1, 13),
+    ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled"): (1, 13),
+}
+"""The same for the keys of the main document, up to v1.13."""
+
+PROVIDER_IMAGE = "cluster-api-talos-controller"
+_PROVIDERS: dict[str, Minor] = {
+    "0.6.5": (1, 7),
+    "0.6.6": (1, 8),
+    "0.6.7": (1, 9),
+    "0.6.8": (1, 10),
+    "0.6.9": (1, 10),
+    "0.6.10": (1, 11),
+    "0.6.11": (1, 12),
+    "0.6.12": (1, 13),
+    "0.7.0-alpha.0": (1, 12),
+    "0.7.0-alpha.1": (1, 12),
+    "0.7.0-alpha.2": (1, 13),
+}
+"""The Talos version in the go.mod of each release of the bootstrap provider."""
+_PROVIDER = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
+
+
+def built_on(image: str) -> Minor | None:
+    """Return the Talos version that an image of the bootstrap provider is built on; None for any other image."""
+    found = _PROVIDER.fullmatch(image)
+    return _PROVIDERS.get(found[1]) if found else None
+
+
+def label(version: Minor) -> str:
+    return f"v{version[0]}.{version[1]}"

@@ -1,0 +1,202 @@
+"""The Talos configuration that a new machine gets: what the bootstrap provider generates, the pool's patches, then
+those of Sidero's ServerClass and Server.
+
+Sources: reconcileGenerate and genConfigs of the bootstrap provider, and the metadata server of Sidero Metal.
+"""
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any
+
+from guards.judge.successor import NOWHERE, NotYaml, Part, Successor
+from guards.judge.talos.merging import MAIN, Documents, NotFollowed, patched
+from guards.judge.talos.releases import HOSTNAME_DOCUMENT, TESTED
+from guards.shared.located import Node, written
+from guards.talos.talosctl import Unavailable
+from guards.talos.versions import Minor, minor
+
+DATA, HOSTNAME, NETWORK = "data", "hostname.source", "the Cluster's clusterNetwork"
+PATCH_LISTS = ("configPatches", "strategicPatches")
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Patch:
+    of: Part
+    name: str
+    """Such as `strategicPatches[1]`."""
+    at: Node
+    text: str
+    """What talosctl is given. It can contain secrets."""
+    documents: tuple[Node, ...] = ()
+    unreadable: NotYaml | None = None
+
+    @property
+    def is_implied(self) -> bool:
+        """Whether it stands for something that the provider sets itself."""
+        return self.name in (HOSTNAME, NETWORK)
+
+    @property
+    def is_json6902(self) -> bool:
+        """Talos reads whatever is not a configuration as operations, even an empty text."""
+        is_list = not self.documents or isinstance(self.documents[0].value, list)
+        return is_list and self.name != DATA and self.unreadable is None
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Step:
+    patch: Patch
+    before: Documents
+    after: Documents
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Rendering:
+    contract: Minor | None
+    """The Talos version that the configuration is generated for. None if it is not generated, or that is unknown."""
+    documents: Documents
+    """What the patches set, and the few generated values that rules depend on."""
+    steps: tuple[Step, ...] = ()
+    exact: bool = True
+    """False if a patch could not be followed, so that `documents` may be wrong."""
+    server: Part | None = None
+
+    @property
+    def main(self) -> Node:
+        return self.documents.get(MAIN) or Node({}, NOWHERE)
+
+    @property
+    def patches(self) -> list[Patch]:
+        return [each.patch for each in self.steps]
+
+    def author(self, node: Node) -> Patch | None:
+        """Return the patch that gave the configuration this value; None for a generated value."""
+        for step in self.steps:
+            if _contains(step.after, node):
+                return None if _contains(step.before, node) else step.patch
+        return None
+
+    def with_patches(self, patches: Iterator[Patch]) -> "Rendering":
+        steps, documents, exact = list(self.steps), self.documents, self.exact
+        for patch in patches:
+            before, exact = documents, exact and patch.unreadable is None
+            try:
+                for document in patch.documents:
+                    documents = patched(documents, document)
+            except (NotFollowed, RecursionError):
+                exact = False
+            steps.append(Step(patch, before, documents))
+        return replace(self, documents=documents, steps=tuple(steps), exact=exact)
+
+
+def rendered(successor: Successor) -> Rendering:
+    """Return the configuration before the patches of any Server."""
+    return successor.once(_rendered)
+
+
+def on_servers(successor: Successor) -> list[Rendering]:
+    """Return the configuration for each Server that is at hand."""
+    return successor.once(_on_servers)
+
+
+def _rendered(successor: Successor) -> Rendering:
+    config = successor.talos
+    contract = _contract(successor, config) if config and is_generated(config) else None
+    found = Rendering(contract, _generated(contract))
+    if config:
+        found = found.with_patches(_of_the_provider(successor, config, contract))
+    return found.with_patches(_listed(successor, successor.server_class)) if successor.server_class else found
+
+
+def _on_servers(successor: Successor) -> list[Rendering]:
+    base = rendered(successor)
+    return [replace(base.with_patches(_listed(successor, each)), server=each) for each in successor.servers or ()]
+
+
+def is_generated(config: Part) -> bool:
+    return config.spec.text("generateType") != "none"
+
+
+def declared(successor: Successor) -> Minor | None:
+    return minor(successor.talos.spec.text("talosVersion")) if successor.talos else None
+
+
+def _contract(successor: Successor, config: Part) -> Minor | None:
+    """The provider generates for talosVersion, but at most and by default for the Talos that it is built on.
+
+    If the provider is not at hand, talosctl stands in for it, and then the tested provider.
+    """
+    wanted, provider = declared(successor), successor.provider_talos
+    if wanted:
+        return min(wanted, provider or wanted)
+    if config.spec.text("talosVersion"):  # malformed, or yet to be filled in
+        return None
+    if provider or successor.means.talosctl is None:
+        return provider or (TESTED if successor.means.assumes_provider else None)
+    try:
+        return minor(successor.means.talosctl().version)
+    except Unavailable:
+        return None
+
+
+def _generated(contract: Minor | None) -> Documents:
+    if contract is None:
+        return {}
+    if contract < HOSTNAME_DOCUMENT:
+        return {MAIN: written({"machine": {"features": {"stableHostname": contract > (1, 1)}}}, NOWHERE)}
+    # A provider that is built on Talos 1.14 generates no machine.install for it.
+    main = {"machine": {"install": {"grubUseUKICmdline": True}}} if contract <= TESTED else {}
+    return {MAIN: written(main, NOWHERE), ("HostnameConfig", ""): written({"auto": "stable"}, NOWHERE)}
+
+
+def _of_the_provider(successor: Successor, config: Part, contract: Minor | None) -> Iterator[Patch]:
+    def implied(name: str, at: Node, content: dict[str, Any]) -> Patch:
+        return Patch(config, name, at, json.dumps(content), (written(content, at.place),))
+
+    source = config.spec.at("hostname", "source") if contract and config.spec.text("hostname", "source") else None
+    # The provider decides this by the text of talosVersion, not by what it generates.
+    as_document = min(declared(successor) or (0, 0), contract or (0, 0)) >= HOSTNAME_DOCUMENT
+    if not is_generated(config):
+        yield from (_parsed(successor, config, DATA, data) for data in filter(None, [config.spec.at(DATA)]))
+    elif subnets := _subnets(successor):
+        yield implied(NETWORK, config.spec, {"cluster": {"network": subnets}})
+    if source and not as_document:
+        yield implied(HOSTNAME, source, {"machine": {"network": {"hostname": "machine"}}})
+    yield from _listed(successor, config)
+    if source and as_document:
+        document = {"apiVersion": "v1alpha1", "kind": "HostnameConfig", "auto": "off", "hostname": "machine"}
+        yield implied(HOSTNAME, source, document)
+
+
+def _subnets(successor: Successor) -> dict[str, list[str]]:
+    network = successor.network or Node({}, NOWHERE)
+    blocks = {f"{name}Subnets": network.items(f"{name}s", "cidrBlocks") for name in ("pod", "service")}
+    return {field: [each.text() for each in found] for field, found in blocks.items() if found}
+
+
+def _listed(successor: Successor, part: Part) -> Iterator[Patch]:
+    for index, entry in enumerate(part.spec.items("configPatches")):
+        # The API server drops a null value, and the controllers send null for an absent one.
+        operation = Node({"value": Node(None, entry.place), **entry.entries()}, entry.place)
+        text = json.dumps([operation.plain()], ensure_ascii=False)
+        yield Patch(part, f"configPatches[{index}]", entry, text, (Node([operation], entry.place),))
+    for index, entry in enumerate(part.spec.items("strategicPatches")):
+        yield _parsed(successor, part, f"strategicPatches[{index}]", entry)
+
+
+def _parsed(successor: Successor, part: Part, name: str, entry: Node) -> Patch:
+    try:
+        if not isinstance(entry.value, str):
+            raise NotYaml("must be a string; start it with `|`", entry.place)
+        return Patch(part, name, entry, entry.value, tuple(successor.means.documents(entry)))
+    except NotYaml as error:
+        return Patch(part, name, entry, entry.text(), unreadable=error)
+
+
+def _contains(documents: Documents, wanted: Node) -> bool:
+    left = list(documents.values())
+    while left:
+        if (node := left.pop()) is wanted:
+            return True
+        left += (*node.entries().values(), *node.items())
+    return False

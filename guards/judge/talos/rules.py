@@ -1,0 +1,54 @@
+"""The rules for the Talos configuration."""
+
+from collections.abc import Iterator
+
+from guards.judge.findings import Finding, Level, Rule
+from guards.judge.successor import Successor
+from guards.judge.talos import checks, readers
+from guards.judge.talos.rendering import Rendering
+from guards.judge.talos.reporting import SIDERO_TEMPLATE, Check, for_each_server
+from guards.judge.talos.validation import validated
+
+_BUILT_IN: tuple[Check, ...] = (
+    checks.unusable_spec,
+    checks.malformed_patch,
+    checks.json6902_on_several_documents,
+    checks.conflicting_documents,
+    checks.hostname_beside_auto,
+    checks.kernel_arguments,
+    checks.unwritable_file,
+    checks.retired_installer,
+    readers.too_new_for_the_provider,
+    readers.too_new_for_the_installer,
+)
+
+
+def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+    """talosctl accepts the configuration. It is not asked about one that another rule refuses."""
+    if not any(found.level is Level.ERROR for check in _BUILT_IN for found in check(successor, rendering)):
+        yield from validated(successor, rendering)
+
+
+def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
+    """Say which of the objects whose patches Sidero applies at boot are not at hand."""
+    config, template = successor.talos, successor.infrastructure
+    if config is None or successor.infrastructure_kind != SIDERO_TEMPLATE:
+        return
+    is_pinned = bool(template and template.spec.at("serverRef"))
+    if template and not (is_pinned or template.spec.at("serverClassRef")):
+        return
+    unseen = ["ServerClass"] * (successor.server_class is None and not is_pinned)
+    unseen += ["Servers"] * (successor.servers is None)
+    if unseen:
+        text = f"the Talos patches of Sidero's {' and '.join(unseen)}; `plan` and runs read them, given the rights"
+        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
+
+
+RULES = tuple(
+    Rule(each, "talos-config", "talos-patch")
+    for each in (
+        *map(for_each_server, (*_BUILT_IN, rejected_by_talosctl)),
+        checks.no_install_disk,
+        unseen_sidero_patches,
+    )
+)

@@ -1,0 +1,132 @@
+"""The check of a rendered configuration by talosctl, which knows every key and value."""
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from hashlib import sha256
+
+from guards.judge.findings import Finding, Level
+from guards.judge.successor import Part, Successor
+from guards.judge.talos.checks import MACHINE_TYPES
+from guards.judge.talos.releases import TESTED, label
+from guards.judge.talos.rendering import DATA, NETWORK, Patch, Rendering, declared, is_generated, on_servers
+from guards.judge.talos.reporting import PLACEHOLDER, is_metal, report
+from guards.talos.causes import FAILED_TEST, WITHHELD, cause
+from guards.talos.talosctl import SWITCH, Base, Talosctl, Unavailable
+from guards.talos.versions import minor
+
+MOST_SERVERS = 20
+"""For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
+WITHOUT_TALOSCTL = "the nested keys and the values of Talos patches, which need talosctl"
+_INSTALLER = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
+_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
+_SUBNET = re.compile(r"/cluster/network/(pod|service)Subnets/")
+_CHOOSE = f"preconditions.talosctl.tag in runs, otherwise {SWITCH}"
+
+
+@dataclass(frozen=True, slots=True)
+class _Verdict:
+    """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
+
+    program: str
+    patch: int = -1
+    cause: str = ""
+    """Empty if the configuration is valid."""
+    may_be_newer: bool = False
+
+
+def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
+    """Yield what talosctl says about the configuration, or why it was not asked."""
+    config, patches = successor.talos, [each for each in rendering.patches if each.name != DATA]
+    if config is None or (rendering.contract is None and is_generated(config) and config.spec.text("talosVersion")):
+        return
+    if reason := _not_asked(successor, config, rendering):
+        if any(not each.is_implied for each in rendering.patches):
+            yield Finding(Level.NOT_CHECKED, config, config.spec, reason)
+        return
+    if not any(each.is_json6902 for each in patches):  # only these can refer to it, and clusters can share a result
+        patches = [each for each in patches if each.name != NETWORK]
+    version = successor.version.text()
+    base = Base(
+        MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
+        label(rendering.contract or TESTED),
+        version if _VERSION.fullmatch(version) else "",
+        data="" if is_generated(config) else config.spec.text(DATA),
+        installs=is_metal(successor),
+    )
+    try:
+        verdict = _cached(successor, base, [each.text for each in patches])
+    except Unavailable as reason:
+        yield Finding(Level.UNKNOWN, config, config.spec, str(reason))
+        return
+    if verdict.cause:
+        data = Patch(config, DATA, config.spec.at(DATA) or config.spec, base.data)
+        yield _finding(successor, rendering, [data, *patches][verdict.patch + 1], verdict)
+    elif (provider := successor.provider_talos) and provider < (minor(verdict.program) or provider):
+        kinds = (each.text("kind") for patch in patches if patch.of is config for each in patch.documents)
+        if any(kinds):
+            text = f"keys of Talos documents that are newer than the bootstrap provider; use talosctl {label(provider)}"
+            yield Finding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_CHOOSE})")
+
+
+def _not_asked(successor: Successor, config: Part, rendering: Rendering) -> str:
+    if successor.means.talosctl is None:
+        return WITHOUT_TALOSCTL
+    if not config.certain or config is successor.pool:
+        return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
+    if successor.means.unfinished and any(PLACEHOLDER.search(each.text) for each in rendering.patches):
+        return "talosctl's verdict on Talos patches with placeholders or encrypted values"
+    if rendering.server and _server_patches(rendering) not in successor.once(_first_servers):
+        return f"talosctl's verdict on more than {MOST_SERVERS} different sets of Server patches"
+    return ""
+
+
+def _server_patches(rendering: Rendering) -> tuple[str, ...]:
+    return tuple(each.text for each in rendering.patches if each.of is rendering.server)
+
+
+def _first_servers(successor: Successor) -> list[tuple[str, ...]]:
+    return list(dict.fromkeys(filter(None, map(_server_patches, on_servers(successor)))))[:MOST_SERVERS]
+
+
+def _cached(successor: Successor, base: Base, texts: Sequence[str]) -> _Verdict:
+    content = json.dumps([repr(base), base.data, texts])
+    kept, key = successor.means.kept, ("talosctl", sha256(content.encode()).digest())
+    if key not in kept:
+        assert successor.means.talosctl
+        kept[key] = _asked(successor.means.talosctl(), base, texts)
+    verdict: _Verdict = kept[key]
+    return verdict
+
+
+def _asked(talosctl: Talosctl, base: Base, texts: Sequence[str]) -> _Verdict:
+    if (rejection := talosctl.rejection_of(base, texts)) is None:
+        return _Verdict(talosctl.version)
+    return _Verdict(talosctl.version, rejection.patch, cause(rejection.message, talosctl.knows), rejection.may_be_newer)
+
+
+def _finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> Finding:
+    said, own = f"talosctl {verdict.program} rejects {patch.name}: {verdict.cause}", minor(verdict.program) or (0, 0)
+    if verdict.cause == FAILED_TEST or (successor.network is None and _SUBNET.search(patch.text)):
+        text = f"{said}, but it may pass with the values that the provider generates"
+        return Finding(Level.NOT_CHECKED, patch.of, patch.at, text)
+    # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
+    installers = (minor(tag) for each in rendering.patches for tag in _INSTALLER.findall(each.text))
+    newest = max(filter(None, (own, declared(successor), *installers)))
+    if patch.of is successor.talos and patch.documents and not patch.is_json6902:
+        newest = min(newest, successor.provider_talos or newest)
+    if verdict.may_be_newer and newest > own:
+        text = f"{said}, but the machines run a newer Talos; correct it in git, or use their talosctl ({_CHOOSE})"
+        return Finding(Level.UNKNOWN, patch.of, patch.at, text)
+    text = f"{said}; a new machine would not start, so correct it in git"
+    if verdict.may_be_newer:
+        text += f", or use a newer talosctl if that knows it ({_CHOOSE})"
+    elif verdict.cause.startswith(WITHHELD) or "wrong type" in verdict.cause:
+        kind = "controlplane" if successor.is_control_plane else "worker"
+        text += (
+            f". talosctl's message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
+            f"config test https://test:6443 --talos-version {label(rendering.contract or own)} -t {kind} -o test.yaml "
+            "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
+        )
+    return report(Level.ERROR, patch.of, patch.at, text)

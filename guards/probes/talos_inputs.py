@@ -1,0 +1,67 @@
+"""Read what shapes a Talos configuration from outside the Cluster's namespace: Sidero's Servers, and the bootstrap
+provider. Each function returns None if the caller may not read its objects, which is then reported as not checked.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.model import Pool
+from guards.judge.successor import NOWHERE, Part
+from guards.judge.talos.releases import built_on
+from guards.judge.talos.rendering import PATCH_LISTS
+from guards.kube.access import INFRASTRUCTURE, SIDERO, TALOS_PROVIDER, TALOS_PROVIDER_NAME, TALOS_PROVIDER_NAMESPACE
+from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
+from guards.kube.fields import flag, is_deleting, items, mapping, text, texts
+from guards.kube.ports import Object
+from guards.probes.consumers import machine_of
+from guards.probes.context import Context
+from guards.shared.located import written
+from guards.talos.versions import Minor
+
+_LABEL = "cluster.x-k8s.io/provider=bootstrap-talos"
+
+
+def servers(context: Context, pool: Pool, template: Part) -> tuple[Part, ...] | None:
+    """Return the Servers that the pool's next machine may get: the pool's own first, then the free ones."""
+    try:
+        return tuple(_servers(context, pool, template))
+    except Unauthenticated:
+        raise
+    except (Forbidden, NotServed):
+        return None
+
+
+def _servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
+    def listed(group: str, kind: str, namespace: str = "") -> dict[str, Object]:
+        return dict(context.listed(context.cluster.discovered(group, kind), namespace))
+
+    known = listed(SIDERO, "Server")
+    if pinned := template.spec.text("serverRef", "name"):
+        names = [pinned]
+    else:
+        of_class = listed(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
+        machines = {each.name for each in context.snapshot.machines_in(pool)}
+        holders = listed(INFRASTRUCTURE, "MetalMachine", context.namespace).values()
+        of_pool = (each for each in holders if machine_of(each, context.namespace) in machines)
+        own = {text(each, "spec", "serverRef", "name") for each in of_pool}
+        names = [name for name in texts(of_class, "status", "serversInUse") if name in own]
+        names += texts(of_class, "status", "serversAvailable")
+    for name, item in ((name, known[name]) for name in names if name in known):
+        if pinned or (flag(item, "spec", "accepted") and not (flag(item, "spec", "cordoned") or is_deleting(item))):
+            patches = {key: value for key, value in mapping(item, "spec").items() if key in PATCH_LISTS}
+            yield Part("Server", name, written(patches, NOWHERE))  # the rest can hold the BMC password
+
+
+def provider_talos(context: Context) -> Minor | None:
+    """Return the Talos version that the bootstrap provider is built on, by the tag of its image."""
+    try:
+        try:
+            found = [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
+        except NotFound:  # `plan` may have the right to look elsewhere
+            found = list(context.cluster.list(TALOS_PROVIDER, "", _LABEL, lambda item: item))
+    except Unauthenticated:
+        raise
+    except (Forbidden, NotServed):
+        return None
+    containers = (each for item in found for each in items(item, "spec", "template", "spec", "containers"))
+    versions = {built_on(text(each, "image")) for each in containers} - {None}
+    return versions.pop() if len(versions) == 1 else None

@@ -1,1 +1,0 @@
-"""Validation of Talos settings: supported Kubernetes versions and machine configuration patches."""
