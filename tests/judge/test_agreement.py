@@ -1,0 +1,237 @@
+"""Seeded commits: for the same objects, no command accepts what another rejects, unless it lacks an input."""
+
+import json
+import sys
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+import yaml
+
+from guards.core.gate.conditions.preconditions import reasons_not_to_start
+from guards.core.outcomes import Status
+from guards.core.poll import Poll
+from guards.core.preconditions.images import Image, Problem
+from guards.core.run_state import RunState
+from guards.judge import rules
+from guards.kube.access import BOOTSTRAP, INFRASTRUCTURE, Kind
+from guards.kube.errors import NotFound
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.probes import images
+from guards.probes.context import Tools
+from guards.probes.prober import Prober
+from guards.shared.preconditions import parse_probes
+from guards.talos.talosctl import SWITCH
+from tests.core.builders import old, parameters, pool, snapshot
+from tests.judge.commits import BEFORE, COMMITS, Commit, varied
+from tests.preconditions.workers import Stored
+from tests.verify.trees import committed, report, written
+from workflows.exporter import export
+from workflows.exporter.patch_checks import check_patches
+from workflows.manifests import cluster as manifests
+from workflows.plan.files import read
+from workflows.site import Site, SiteError
+
+IDS = {name for each in rules.RULES for name in (each.precondition, each.in_verify)} - {""}
+TALOSCTL = """#!/bin/sh
+[ "$1" = version ] && echo v1.12.6
+for each; do
+  case $each in --patch=@*) grep -q refused "${each#--patch=@}" && echo invalid machine node labels >&2 && exit 1;; esac
+done
+exit 0
+"""
+PROVIDER = {"containers": [{"image": "ghcr.io/siderolabs/cluster-api-talos-controller:v0.6.10"}]}
+
+
+def config_file(kind: str, changed: str = "", **values: Any) -> dict[str, Any]:
+    cp, workers = (
+        {"name": name, "replicas": 3, "machineTemplate": "old", "version": BEFORE, "talosVersion": "v1.12"}
+        | (values if name == changed else {})
+        for name in ("homelab-cp", "homelab-workers")
+    )
+    cluster = {"name": "homelab", "overlay": "homelab", "controlPlane": cp, "workers": [workers]}
+    cluster["infrastructure"] = {"version": "v1alpha3", "machines": kind, "templates": f"{kind}Template"}
+    image = {"name": "registry.invalid/guards", "tag": "1"}
+    return {"image": image, "clusters": [cluster]}
+
+
+def objects_of(commit: Commit, *, applied: bool = True) -> list[Object]:
+    """Return what `export` writes for the cluster, with the commit's values, and the objects around that."""
+    (cluster,) = Site.model_validate(config_file(commit.kind)).clusters
+    assert cluster.control_plane
+
+    def other(group: str, kind: str, name: str, spec: Object) -> Object:
+        return {
+            "apiVersion": f"{group}/v1beta2",
+            "kind": kind,
+            "metadata": {"name": name, "namespace": "default"},
+            "spec": spec,
+        }
+
+    def with_values(own: Any, is_changed: bool) -> Any:
+        return own.model_copy(update={"version": commit.version, "machine_template": "new"}) if is_changed else own
+
+    on_cp, on_workers = (applied and commit.on_control_plane is each for each in (True, False))
+    cp = manifests.talos_control_plane(cluster, with_values(cluster.control_plane, on_cp))
+    workers = manifests.machine_deployment(cluster, with_values(cluster.workers[0], on_workers))
+    config = manifests.talos_config_template(cluster, cluster.workers[0])
+    if on_cp:
+        cp["spec"]["controlPlaneConfig"]["controlplane"] = {"generateType": "controlplane", **(commit.talos or {})}
+    if on_workers:
+        spec = {} if commit.talos is None else {"generateType": "worker", **commit.talos}
+        kind = "KubeadmConfigTemplate" if commit.talos is None else "TalosConfigTemplate"
+        config = other(BOOTSTRAP, kind, "new", {"template": {"spec": spec}})
+        workers["spec"]["template"]["spec"]["bootstrap"]["configRef"] |= {"kind": kind, "name": "new"}
+    for item, scope in ((cp, Scope.CONTROL_PLANE), (workers, Scope.WORKERS)):
+        item["metadata"] |= {"uid": pool(scope).uid, "generation": 1}
+    templates = (("old", {}), ("new", commit.template))
+    return [
+        *(cp, workers, config, other("cluster.x-k8s.io", "Cluster", "homelab", {})),
+        *(
+            other(INFRASTRUCTURE, f"{commit.kind}Template", name, {"template": {"spec": spec}})
+            for name, spec in templates
+        ),
+    ]
+
+
+def export_rejects(commit: Commit) -> bool | None:
+    """Return None if the config file cannot describe the commit."""
+    if commit.talos is None or commit.talos.keys() - {"talosVersion", "strategicPatches"}:
+        return None
+    name = "homelab-cp" if commit.on_control_plane else "homelab-workers"
+    try:
+        site = Site.model_validate(config_file(commit.kind, name, version=commit.version, **commit.talos))
+        check_patches(site, lambda _cluster, _pool: None)
+    except (SiteError, ValueError):
+        return True
+    return False
+
+
+@dataclass
+class Live(Stored):
+    def get(self, kind: Kind, _namespace: str, name: str) -> Object:
+        for each in self.objects:
+            if each["kind"] == kind.name:
+                return each
+        raise NotFound(name)
+
+
+def run_rejects(commit: Commit, talosctl: Path, enabled: str = "talosctl,images", waive: str = "") -> list[str]:
+    scope = Scope.CONTROL_PLANE if commit.on_control_plane else Scope.WORKERS
+    kubeadm = commit.talos is None
+    pools = [
+        pool(each, version=commit.version if each is scope else BEFORE) for each in (Scope.CONTROL_PLANE, Scope.WORKERS)
+    ]
+    pools = [replace(pools[0], provider="talos"), replace(pools[1], joins_with_kubeadm=kubeadm)]
+    machines = [replace(old(f"{prefix}-{number}"), version=BEFORE) for prefix in ("cp", "w") for number in (1, 2, 3)]
+    machines = [each if each.scope == scope else replace(each, outdated=()) for each in machines]
+    state = replace(snapshot(*machines), pools=tuple(pools))
+    provider = {"kind": "Deployment", "metadata": {"name": "cabpt"}, "spec": {"template": {"spec": PROVIDER}}}
+    objects = objects_of(commit) + [provider] * (commit.rule == "too_new_for_the_provider")
+    given = parameters(enforce="true", preconditions=enabled, waive=waive)
+    prober = Prober(Live(objects), given, parse_probes(enabled), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
+    poll = Poll(prober.with_results(state), RunState(started_at=state.taken_at), given)
+    return [each.text for each in reasons_not_to_start(poll)]
+
+
+@pytest.fixture
+def talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return a stand-in for talosctl, which every command finds, and let image lookups answer without the network."""
+
+    def look_up(image: Image, _deadline: float) -> Problem | None:
+        known = next((each for each in image.sources if isinstance(each, Problem)), None)
+        return known or (Problem(Status.FAILED, "HTTP 404") if "withdrawn" in image.label else None)
+
+    program = written(tmp_path, {"talosctl": TALOSCTL}) / "talosctl"
+    program.chmod(0o755)
+    monkeypatch.setenv(SWITCH, str(program))
+    monkeypatch.setattr(images, "look_up", look_up)
+    return program
+
+
+@pytest.fixture
+def fired(monkeypatch: pytest.MonkeyPatch) -> set[tuple[str, str]]:
+    """Return a set that receives the rule and level of every finding in any command."""
+    seen, judge = set(), rules.judge
+
+    def spy(*arguments: Any) -> Iterator[Any]:
+        for rule, found in judge(*arguments):
+            seen.add((rule.name, str(found.level)))
+            yield rule, found
+
+    for module in [each for name, each in sys.modules.items() if name.startswith(("guards.", "workflows."))]:
+        if vars(module).get("judge") is judge:
+            monkeypatch.setattr(module, "judge", spy)
+    return seen
+
+
+def test_the_commits_cover_every_rule() -> None:
+    assert {each.rule for each in COMMITS} - {""} == {each.name for each in rules.RULES}
+
+
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.thorough)])
+def test_no_command_accepts_what_another_rejects(
+    seed: int, tmp_path: Path, talosctl: Path, fired: set[tuple[str, str]]
+) -> None:
+    random, wrong = Random(seed), []
+    for number, commit in enumerate(varied(each, random) for each in COMMITS):
+        folder = tmp_path / str(number)
+        committed(written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit, applied=False))}))
+        written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit))})
+        fired.clear()
+        rejects = {
+            "export": export_rejects(commit),
+            "verify": any(each.rule in IDS and each.level == "error" for each in report(folder).findings),
+            "plan": any(each.rule in IDS and each.level == "error" for each in read(str(folder), "HEAD").objections),
+            "run": bool(run_rejects(commit, talosctl)),
+        }
+        is_error = bool(commit.rule) and commit.level == "error"
+        differs = [
+            name for name, verdict in rejects.items() if verdict not in (None, is_error and name in commit.seen_by)
+        ]
+        if differs or (commit.rule and (commit.rule, commit.level) not in fired):
+            wrong.append((commit.rule, commit.on_control_plane, differs, sorted(fired)))
+    assert wrong == []
+
+
+@pytest.mark.parametrize(
+    "commit", [each for each in COMMITS if each.rule and each.level == "error"], ids=lambda each: each.rule
+)
+def test_the_waivers_that_a_run_names_lift_its_refusal(commit: Commit, talosctl: Path) -> None:
+    commit = varied(commit, Random(0))
+    waivers = [text.rpartition("to waive it, add ")[2].split()[0] for text in run_rejects(commit, talosctl)]
+    assert waivers
+    assert run_rejects(commit, talosctl, waive=",".join(waivers)) == []
+
+
+@pytest.mark.parametrize("enabled", ["references", "images"])
+def test_a_run_without_talosctl_rejects_what_the_templates_show(enabled: str, talosctl: Path) -> None:
+    commit = next(each for each in COMMITS if (each.rule, each.level) == ("kubernetes_too_new", "error"))
+    (text,) = run_rejects(replace(commit, on_control_plane=False), talosctl, enabled)
+    assert "installer" in text
+
+
+def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> None:
+    config = config_file("MetalMachine", "homelab-cp", version="v1.34")
+    with pytest.raises(SiteError, match="add version-skew/homelab-cp/version to"):
+        export(Site.model_validate(config), tmp_path)
+    export(Site.model_validate(config | {"preconditions": {"waive": ["version-skew/homelab-cp/version"]}}), tmp_path)
+    assert [each.level for each in report(tmp_path).findings if each.rule in IDS] == ["warning"]
+
+
+@pytest.mark.parametrize(
+    "release", sorted(Path(__file__).parents[1].glob("compat/releases/*.json")), ids=lambda each: each.stem
+)
+def test_config_files_of_the_recorded_releases_are_not_refused(
+    release: Path, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(SWITCH, tool("talosctl"))
+    recorded = json.loads(release.read_text())
+    for name in recorded.keys() & {"rollout.yaml", "enforced.yaml"}:
+        folder = written(tmp_path / name, {"rollout.yaml": recorded[name]})
+        export(folder / "rollout.yaml", folder)
+        assert [each for each in report(folder).findings if each.rule in IDS and each.level == "error"] == []
