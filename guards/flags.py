@@ -21,10 +21,12 @@ from guards.parameters import (
     CONTRACT,
     KNOBS,
     ROUND_KNOBS,
+    VERDICT_KNOBS,
     BackstopParameters,
     Parameters,
     ParameterSpec,
     RoundParameters,
+    VerdictParameters,
 )
 
 VERBS = {
@@ -34,6 +36,8 @@ VERBS = {
     "wait": "watch the cluster while a run waits for a window, a check or an approval",
     "round": "stand for one stage of a replacement in Argo's graph (takes only a parameter file)",
     "conclude": "close the gate, and output the call of the afterRollout hooks",
+    "drill": "evaluate the preconditions and checks once, and send a test notification",
+    "verdict": "wait for the trials of the hooks, and print their result (takes only a parameter file)",
     "report": "print the result of a Workflow and exit with its code",
     "backstop": "start runs for missed trigger events (takes only --namespaces, --workflow-namespace, --instance-id)",
 }
@@ -81,8 +85,8 @@ class Command:
     """A parsed command line: the verb, its parameters, and the kubeconfig and context (None for kubectl's defaults)."""
 
     verb: str
-    parameters: Parameters | BackstopParameters | RoundParameters
-    """The parameters of the subcommand (`verb`). The `backstop` and `round` subcommands each have their own class."""
+    parameters: Parameters | BackstopParameters | RoundParameters | VerdictParameters
+    """The parameters of the subcommand (`verb`). `backstop`, `round` and `verdict` each have their own class."""
     kubeconfig: str | None
     context: str | None
 
@@ -96,8 +100,10 @@ def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     """Parse the command line, parameter file and environment. Raise BadInput, or SystemExit(0) for --help."""
     given = vars(_parser().parse_args(argv))
     verb = given["verb"]
-    if verb == "round":
+    if verb in ("round", "verdict"):
         own = read_file(Path(given["file"])) if given["file"] else {}
+        if verb == "verdict":
+            return Command(verb, _read(own, VerdictParameters, VERDICT_KNOBS), given["kubeconfig"], given["context"])
         return Command(verb, _read(own, RoundParameters, ROUND_KNOBS), given["kubeconfig"], given["context"])
     knobs = BACKSTOP_KNOBS if verb == "backstop" else KNOBS
     foreign = [knob.flag for knob in _FLAGS if given[knob.field] is not None and knob.field not in _fields(knobs)]

@@ -21,6 +21,7 @@ from guards.shared.hooks import parse_hooks
 from guards.shared.preconditions import parse_probes, valid_waiver
 from guards.shared.stages import Stage
 from guards.shared.storage import parse_storage
+from guards.shared.trials import parse_trials
 from guards.shared.windows import parse_windows
 
 CONTRACT = "1"
@@ -173,6 +174,11 @@ def _hooks(text: str) -> str:
 
 def _storage(text: str) -> str:
     parse_storage(text)
+    return text
+
+
+def _trials(text: str) -> str:
+    parse_trials(text)
     return text
 
 
@@ -400,6 +406,24 @@ class RoundParameters(BaseModel):
     workflow_uid: str
 
 
+class VerdictParameters(BaseModel):
+    """The parameters of `python -m guards verdict`. An invalid value raises `pydantic.ValidationError`."""
+
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
+    )
+
+    cluster_name: Name
+    cluster_namespace: Name
+    call: str = Field(description="The trials to wait for, with their values.")
+    trials: Annotated[str, AfterValidator(_trials)] = Field(description="All trials of the WorkflowTemplate, as JSON.")
+    drill: Switch = Field(description="Whether the Workflow is a drill, not a run.")
+    contract: str = CONTRACT
+    workflow_name: OptionalName
+    workflow_namespace: OptionalName
+    workflow_uid: str
+
+
 @dataclass(frozen=True, slots=True)
 class ParameterSpec:
     """The specification of one parameter. `default` is in workflow syntax, or None if a value is required."""
@@ -459,3 +483,5 @@ ROUND_KNOBS = _knobs(RoundParameters)
 That command's pod displays one stage of a machine's replacement, such as the soak time, as a step in the Argo UI. The
 command has no flags, because only the WorkflowTemplate calls it.
 """
+
+VERDICT_KNOBS = _knobs(VerdictParameters)

@@ -19,7 +19,7 @@ from guards.kube.api.connect import connect
 from guards.kube.argo.progress import NODE_ID, count_as_one
 from guards.kube.errors import NotConfigured
 from guards.output.journal import Journal
-from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters
+from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters, VerdictParameters
 from guards.probes.context import Tools
 from guards.runner.notifier import Receiver
 from guards.runner.revocation import grants_permits, try_revoke
@@ -27,6 +27,7 @@ from guards.runner.rounds import run_round
 from guards.shared.check_specs import SECRETS_FOLDER, decode
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
 from guards.shared.suspension import WAIT
+from guards.shared.trials import DRILL
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 from guards.steps import Environment, run_step
 from guards.talos.ports import TalosMachines
@@ -80,6 +81,16 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         return int(run_backstop(client, client, journal, parameters).exit)
     if isinstance(parameters, RoundParameters):
         return int(run_round(client, client, journal, parameters).exit)
+    if isinstance(parameters, VerdictParameters):
+        from guards.drill.verdict import run_verdict
+
+        return int(run_verdict(client, client, journal, parameters).exit)
+    if command.verb == DRILL:
+        from guards.drill.examine import Drill, evaluations
+
+        tools = _tools(stop)
+        checks = evaluations(parameters, client.connection, tools.secrets)
+        return int(Drill(client, client, parameters, tools, checks, _receiver(parameters)).run(journal).exit)
     machines = _machines(command.verb, parameters, client, stop)
     environment = Environment(client, client, journal, machines, _receiver(parameters))
     if command.verb in (*SCOPES, WAIT) and parameters.checks:

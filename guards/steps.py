@@ -18,6 +18,7 @@ from guards.core.rollout.decide import cannot_judge
 from guards.core.rollout.preflight import preflight, refused_too_soon, step_may_begin, without_gate
 from guards.core.run_state import RunState, WorkflowState
 from guards.core.verdict import Decision, Result
+from guards.drill.calls import trial_call
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, MACHINE, READ, WORKFLOW, Kind
 from guards.kube.api.permissions import (
@@ -118,6 +119,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         if result.decision is Decision.CONVERGED:
             awaited = next((each.reason for each in heartbeats_to_succeed(poll)), None)
         if not awaited:
+            if parameters.enforce:
+                environment.journal.outputs({CALL: trial_call(poll.snapshot, parameters, drill=False)})
             return _with_live_gate(environment, poll, result)
         if why := cannot_judge(poll):
             return Result(Exit.TIMED_OUT, why, Decision.REFUSED)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from workflows.exporter.files import export
+    from workflows.library.drill import DrillResult, drill
     from workflows.library.hook_runs import HookResult, run_hook
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template
     from workflows.library.runs import (
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from workflows.template import build as workflow_template
 
 __all__ = [
+    "DrillResult",
     "Hook",
     "HookResult",
     "MaybeSubmitted",
@@ -42,6 +44,7 @@ __all__ = [
     "StillRunning",
     "Storage",
     "connect_cluster",
+    "drill",
     "export",
     "hera_backstop",
     "hera_workflow",
@@ -54,6 +57,7 @@ __all__ = [
 ]
 
 _PLACES = {
+    "DrillResult": ("workflows.library.drill", "DrillResult"),
     "Hook": ("workflows.site", "Hook"),
     "HookResult": ("workflows.library.hook_runs", "HookResult"),
     "MaybeSubmitted": ("workflows.library.runs", "MaybeSubmitted"),
@@ -65,6 +69,7 @@ _PLACES = {
     "StillRunning": ("workflows.library.runs", "StillRunning"),
     "Storage": ("workflows.site", "Storage"),
     "connect_cluster": ("workflows.library.runs", "connect_cluster"),
+    "drill": ("workflows.library.drill", "drill"),
     "export": ("workflows.exporter.files", "export"),
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),

@@ -10,6 +10,8 @@ from workflows.connect.command import EXAMPLES as CONNECT_EXAMPLES
 from workflows.connect.command import connect
 from workflows.doctor.command import EXAMPLES as DOCTOR_EXAMPLES
 from workflows.doctor.command import doctor
+from workflows.drills.command import EXAMPLES as DRILL_EXAMPLES
+from workflows.drills.command import drill
 from workflows.exporter.command import EXAMPLES as EXPORT_EXAMPLES
 from workflows.exporter.command import export
 from workflows.gate import command as gate
@@ -63,6 +65,7 @@ examples:
   capi-rollout export             generate overlay/ from rollout.yaml
   capi-rollout verify .           validate your manifests offline
   capi-rollout doctor             check the installation
+  capi-rollout drill              try the checks and hooks in real pods
   capi-rollout plan               preview the next rollout
   capi-rollout submit --watch     start a run and follow it
 
@@ -113,6 +116,7 @@ def schema(
 
 app.command(short_help="Validate a GitOps repository offline.", epilog=f"{VERIFY_EXAMPLES}\n{CODES}")(verify)
 app.command(short_help="Check the installation.", epilog=f"{DOCTOR_EXAMPLES}\n\n{CODES}")(doctor)
+app.command(short_help="Try the checks and hooks in real pods.", epilog=f"{DRILL_EXAMPLES}\n\n{CODES}")(drill)
 
 
 app.command(short_help="Show a cluster's rollout status.", epilog=f"{status.STATUS_EXAMPLES}\n{CODES}")(status.status)

@@ -1,7 +1,11 @@
-"""The WorkflowTemplate `capi-rollout-orchestrator`: preflight, control plane, workers, and a report at the end."""
+"""The WorkflowTemplate `capi-rollout-orchestrator`: preflight, control plane, workers, and a report at the end.
+
+And the WorkflowTemplate of a drill.
+"""
 
 import os
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Any
 
 from hera.workflows import models
@@ -11,14 +15,22 @@ from guards.parameters import ASKED, SCOPES, ParameterSpec, Scope
 from guards.shared import suspension
 from guards.shared.durations import parse_duration
 from guards.shared.hooks import CALL, Phase
-from guards.shared.naming import RUN_KEPT, WORKFLOW_TEMPLATE, instance_labels, run_metadata
+from guards.shared.naming import (
+    DRILL_TEMPLATE,
+    RUN_KEPT,
+    WORKFLOW_TEMPLATE,
+    drill_metadata,
+    instance_labels,
+    run_metadata,
+)
 from guards.shared.semaphore import ENFORCED
 from guards.shared.stages import CONCLUDE
-from workflows.manifests import hooks, scopes
+from guards.shared.trials import DRILL, ROWS, SIDECAR, TRIALS
+from workflows.manifests import hooks, scopes, talosctl, trials
 from workflows.manifests.expressions import TOLERATED, output_of, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend, WorkflowTemplate, isolated
 from workflows.manifests.key_order import in_reading_order
-from workflows.manifests.metadata import PART_OF, RUNNER, Manifest
+from workflows.manifests.metadata import DRILLER, PART_OF, RUNNER, Manifest
 from workflows.manifests.metrics import FIGURES, METRICS
 from workflows.manifests.pinning import UNLIMITED, pinned
 from workflows.manifests.rounds import rounds
@@ -45,6 +57,12 @@ ENFORCE_MODE = (
     "Each machine is held until a run permits its removal, so stopping the run stops the rollout after the current "
     "machine. After a change to workers alone, submit a run with scope=workers."
 )
+
+OF_DRILLS = (
+    "Tries a cluster's preconditions, checks, notification, hooks and storage steps. It replaces no machine. "
+    "Set clusterName and clusterNamespace; the result is the log of the last `verdict` step."
+)
+DRILL_KEPT = timedelta(days=1)
 
 NAMED = 20
 """The maximum number of enforced clusters listed in the template's description."""
@@ -74,10 +92,15 @@ def without(scope: Scope) -> str:
     return f"'{_value_of('scope')}' != '{scope}'"
 
 
-@isolated
 def build(site: Site | str | os.PathLike[str]) -> Manifest:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new dict, with the content that `export` writes."""
     site = exportable(site)
+    return of_runs(site, hooks.templates(site))
+
+
+@isolated
+def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
+    """Return the WorkflowTemplate of runs. `of_hooks` are the hooks' templates, for which user code is imported."""
     with _workflow_template(site) as template:
         preflight = _preflight(site)
         control_plane, workers = _scopes(site, preflight)
@@ -85,13 +108,62 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
         _exit_handler(site)
 
         with Steps(name="rollout"):
+            _try_sidecar(site)
             _call("preflight", preflight)
+            if _tries_hooks(site):  # without `continueOn`: no step that grants permits may follow a failure
+                call = output_of("preflight", CALL)
+                named = pasted(f"({call}) != ''")
+                Step(name=TRIALS, template=TRIALS, arguments={CALL: pasted(call)}, when=f"{ROLL} && {named}")
             _call("control-plane", control_plane, ROLL, without(Scope.WORKERS))
             _call("workers", workers, ROLL, without(Scope.CONTROL_PLANE), *_control_plane_done(site))
             # `argo terminate` skips the exit handler, and a shutdown fails every Suspend node. Without this step a
             # run that was terminated in mid-rollout would be Succeeded.
             Step(name="not-terminated", template=not_terminated)
-    return in_reading_order(_with_hooks(site, pinned(with_talosctl(site, template.to_dict()), RUN_KEPT)))
+    tried = of_hooks if _tries_hooks(site) else []
+    more = [*of_hooks, *(trials.templates(site, tried, drill=False) if tried or talosctl.image(site) else [])]
+    return _completed(site, template, RUN_KEPT, more, hooks.workflow_fields(site))
+
+
+@isolated
+def of_drills(site: Site, of_hooks: list[Manifest]) -> Manifest:
+    """Return the WorkflowTemplate of drills. It has no mutex, and no step that could write a permit or the Lease.
+
+    It has the arguments of a run, because a hook may refer to them.
+    """
+    tried = trials.templates(site, of_hooks, drill=True)
+    longest = max([0, *(each["activeDeadlineSeconds"] for each in tried if each["name"].startswith("try-"))])
+    with WorkflowTemplate(
+        name=DRILL_TEMPLATE,
+        namespace=site.argo.namespace,
+        labels=PART_OF | instance_labels(site.argo.instance_id),
+        annotations={
+            "workflows.argoproj.io/title": "CAPI rollout drill",
+            "workflows.argoproj.io/description": OF_DRILLS,
+        },
+        entrypoint="all",
+        arguments=[_argument(knob, site) for knob in ASKED],
+        workflow_metadata=models.WorkflowMetadata(
+            **drill_metadata(_value_of("clusterName"), _value_of("clusterNamespace"))
+        ),
+        service_account_name=DRILLER,
+        **pod(site),
+        active_deadline_seconds=2 * longest + 15 * 60,
+    ) as template:
+        first = step(site, DRILL, output(ROWS, "[]"), output(CALL, ""), evaluates=True)
+        with Steps(name="all"):
+            _try_sidecar(site)
+            Step(name=DRILL, template=first)
+            Step(name=TRIALS, template=TRIALS, arguments={CALL: pasted(output_of(DRILL, CALL))})
+    return _completed(site, template, DRILL_KEPT, tried, {})
+
+
+def _tries_hooks(site: Site) -> bool:
+    return site.try_hooks and site.has_hooks
+
+
+def _try_sidecar(site: Site) -> None:
+    if talosctl.image(site):
+        Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR})
 
 
 def _call(name: str, template: Script | Steps, *conditions: str) -> None:
@@ -112,6 +184,8 @@ def _control_plane_done(site: Site) -> tuple[str, ...]:
 
 def _preflight(site: Site) -> Script:
     mode = [output(ENFORCED, "1")] if site.enforced else []
+    if _tries_hooks(site):  # an image that does not write the call must fail the trials, not skip them
+        mode.append(output(CALL, "e30="))
     return step(site, "preflight", output(DECISION, "unknown"), *mode, summary(), timeline(), tells=False)
 
 
@@ -158,10 +232,10 @@ def _exit_handler(site: Site) -> None:
         Step(name="report", template=report)
 
 
-def _with_hooks(site: Site, template: Manifest) -> Manifest:
+def _completed(site: Site, own: WorkflowTemplate, kept: timedelta, more: list[Manifest], fields: Manifest) -> Manifest:
+    template = pinned(with_talosctl(site, own.to_dict()), kept)
     spec = template["spec"]
-    templates = [*spec["templates"], *hooks.templates(site)]
-    return template | {"spec": spec | {"templates": templates} | hooks.workflow_fields(site)}
+    return in_reading_order(template | {"spec": spec | {"templates": [*spec["templates"], *more]} | fields})
 
 
 def _title_and_description(site: Site) -> tuple[str, str]:

@@ -134,3 +134,5 @@ class Display:
     """The names of the Argo templates that the running Workflow contains. Empty if they are unknown."""
     full: bool = False
     """Whether the Workflow object has grown too large for further rounds."""
+    unscheduled: str = ""
+    """The hook whose pod has not been scheduled within its timeout, and why. Argo would wait for ever."""

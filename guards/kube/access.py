@@ -163,6 +163,18 @@ _RESULTS = Rule(ARGO, ("workflowtaskresults",), ("create", "patch"))
 RUN_RULES = (replace(_RESULTS, verbs=(*_RESULTS.verbs, "get", "update")), Rule(ARGO, (WORKFLOW.plural,), ("get",)))
 """The RBAC rules that the steps need in their Workflow's namespace: to write task results and read the Workflow."""
 
+CAUSE_RULES = (Rule(EVENTS, (EVENT.plural,), ("list",)),)
+"""The RBAC rules in the Workflows' namespace for finding out why the pod of a hook or a trial cannot start."""
+
+DRILL_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)), *CAUSE_RULES)
+"""The RBAC rules that a drill's own pods need in their Workflow's namespace."""
+
+
+def read_only(rules: tuple[Rule, ...]) -> tuple[Rule, ...]:
+    """Return those of the rules that allow only reading."""
+    return tuple(rule for rule in rules if set(rule.verbs) <= set(READ))
+
+
 HOOK_RULES = (_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
 

@@ -74,6 +74,11 @@ class Journal:
                 self.line(now, line)
         self._last = lines
 
+    def table(self, lines: Iterable[str]) -> None:
+        """Print lines as they are, without a time."""
+        with suppress(OSError, ValueError):
+            print(*lines, sep="\n", file=self._out, flush=True)
+
     def record(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
         """Add one poll's events to the `events` output, and save the counts of replaced and updated machines.
 

@@ -4,6 +4,7 @@ from datetime import timedelta
 from typing import TypedDict
 
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
+DRILL_TEMPLATE = "capi-rollout-drill"
 
 RUN_KEPT = timedelta(days=7)
 """How long a finished run's Workflow is kept.
@@ -162,6 +163,14 @@ def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
             "workflows.argoproj.io/description": "Supervises a rollout within maxConcurrentUnavailable. "
             "Enforce mode gates each removal; watch mode fails if too many machines are down.",
         },
+    }
+
+
+def drill_metadata(cluster: str, namespace: str) -> RunMetadata:
+    """Return the labels and title of a drill's Workflow. It has none of the labels by which runs are found."""
+    return {
+        "labels": {"capi-rollout/drill": cluster},
+        "annotations": {"workflows.argoproj.io/title": f"{namespace}/{cluster}: drill"},
     }
 
 

@@ -30,6 +30,8 @@ NAMESPACES = {StorageKind.ROOK: "rook-ceph", StorageKind.LONGHORN: "longhorn-sys
 """The default namespace of each system."""
 ACCESS = "access"
 """The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
+TRIAL = "trial"
+"""The first of two arguments that try a phase with the read-only account."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,13 +20,14 @@ from guards.kube.api.clock import ServerClock, steady
 from guards.output.journal import OUTPUTS, TERMINATION_LOG
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import ENTRY, SKIP, VALUES, Phase
-from guards.shared.storage import ACCESS, Entry, parse_storage
+from guards.shared.storage import ACCESS, TRIAL, Entry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from guards.storage.accounts import Accounts
 from guards.storage.profile import patience, profile_of
 from guards.storage.sequence import Sequence, persist
 from guards.storage.steps import Call, Refused, system_of
+from guards.storage.trial import tried
 
 LONGEST_MESSAGE = 1_200
 """The length at which a refusal is cut for the run's message, which also needs room for its commands."""
@@ -47,16 +48,19 @@ class Pod:
     monotonic: Callable[[], float] = steady
 
     def main(self, verb: str, encoded: str) -> Exit:
-        """Run a phase, or `ACCESS`, with a hook's encoded values, and return the exit code."""
+        """Run a phase, its `TRIAL` or `ACCESS` with a hook's encoded values, and return the exit code."""
         try:
             values = dict.fromkeys(VALUES, "") | TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
             (entry,) = parse_storage(values.get(ENTRY, ""))
-            phase = Phase.BEFORE_MACHINE if verb == ACCESS else Phase(verb)
+            phase = Phase.BEFORE_MACHINE if verb == ACCESS else Phase(verb.removeprefix(f"{TRIAL} "))
         except ValueError:
             self._fail(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
             return Exit.CONTRACT
         try:
-            result = self._run(entry, phase, values, only_access=verb == ACCESS)
+            if verb.startswith(TRIAL):
+                result = self._try(entry, phase, values)
+            else:
+                result = self._run(entry, phase, values, only_access=verb == ACCESS)
         except Refused as refusal:
             self._fail(str(refusal))
             if values.get(SKIP):
@@ -70,6 +74,10 @@ class Pod:
             (self.outputs / "result").write_text(result)
         _say(f"{entry.name} {verb}: done")
         return Exit.DONE
+
+    def _try(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
+        with TemporaryDirectory() as folder:
+            return tried(entry, phase, Accounts(values, mounted(self.secrets), Path(folder), self.sleep), _say)
 
     def _run(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
         profile, secret = profile_of(entry), storage_secret(entry.kind)

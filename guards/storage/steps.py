@@ -56,6 +56,9 @@ class System(Protocol):
     def record(self, call: Call) -> Record:
         """Before the machine goes: return the identities of what the system keeps on its Node."""
 
+    def describe(self, record: Record) -> str:
+        """Name what `discard` would destroy, for a drill."""
+
     def prepare(self, call: Call, record: Record) -> list[Action]:
         """Before the machine goes: return what must be set. Nothing here destroys data."""
 

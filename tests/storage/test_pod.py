@@ -12,7 +12,7 @@ from guards.exits import Exit
 from guards.shared.hooks import ENTRY, SKIP, Phase
 from guards.shared.storage import ACCESS, encode_storage
 from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
-from guards.storage import pod
+from guards.storage import pod, trial
 from guards.storage.profile import Profile, Step
 from tests.checks.sources import KEY, TOKEN, Source
 from tests.kube.api.faulty import reply
@@ -53,6 +53,8 @@ def workload(tmp_path, monkeypatch):
     with closing(Workload(tmp_path)) as server:
         monkeypatch.setattr(pod, "profile_of", lambda entry: PROFILE)
         monkeypatch.setattr(pod, "system_of", lambda entry: server.system)
+        monkeypatch.setattr(trial, "profile_of", lambda entry: PROFILE)
+        monkeypatch.setattr(trial, "system_of", lambda entry: server.system)
         yield server
 
 
@@ -102,3 +104,23 @@ def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(worklo
 def test_call_without_an_entry_names_the_fix(workload):
     code, message = workload.run("afterMachine", **{ENTRY: ""})
     assert (code, "capi-rollout export" in message) == (Exit.CONTRACT, True)
+
+
+def test_trial_lists_what_each_node_would_lose_and_cannot_get_the_other_client(workload):
+    workload.system.record = lambda call: {"osd": call.values["node"]} if call.values["node"] != "empty" else {}
+    workload.system.describe = lambda record: f"osd-{record['osd']}"
+    assert workload.run("trial afterMachine", nodes="a,empty,b") == (Exit.DONE, "")
+    assert (workload.folder / "outputs/result").read_text().splitlines() == [
+        "after a it would destroy osd-a",
+        "after b it would destroy osd-b",
+    ]
+    workload.system.record = lambda call: call.changer()
+    assert workload.run("trial afterMachine", nodes="a") == (Exit.REFUSED, "a trial may not change anything")
+
+
+def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
+    workload.may = set()
+    assert workload.run("trial afterMachine") == (Exit.DONE, "")
+    assert "may not list deployments" in workload.run("trial afterMachine", nodes="a")[1]
+    (workload.folder / KUBECONFIGS / KEY).unlink()
+    assert "is missing; next: capi-rollout connect" in workload.run("trial afterMachine")[1]

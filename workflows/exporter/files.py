@@ -21,6 +21,7 @@ from workflows.exporter.hook_notes import notes as hook_notes
 from workflows.exporter.overlay import (
     BUNDLE,
     CLUSTER_FILES,
+    DRILL_FILE,
     EARLIER_HEADER,
     HEADER,
     KUSTOMIZATION,
@@ -295,6 +296,8 @@ def _hook_placeholders(site: Site, templates: dict[str, Manifest], hand_written:
 
 def _notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:
     for path, content in hand_written.values():
+        if kustomize.lacking({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content) == {"resources": [DRILL_FILE]}:
+            yield f"To install `capi-rollout drill`, add {DRILL_FILE} to the resources of {path}"
         for entry in kustomize.pins(content, site.image.name):
             if "newTag" in entry and "digest" in entry:
                 yield (

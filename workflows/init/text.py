@@ -29,6 +29,7 @@ image:                       # the step image, which you build and push: docs/in
 
 enforce: true                # hold each machine until a run permits its removal: docs/how-it-works.md
 protect: {protect:<19} # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
+tryHooks: true               # prove that every hook can start before the first machine goes: docs/hooks.md
 {sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist

@@ -122,12 +122,12 @@ def submit(  # noqa: PLR0913 - the flags of the command
         RunError: Any other failure. No Workflow was created.
     """
     target = target_of(site, cluster, parameters, namespace)
-    with _public_errors():
-        connector = _connector(kubeconfig, context, service)
-        with closing(connector()) as backend:
+    with public_errors():
+        opens = connector(kubeconfig, context, service)
+        with closing(opens()) as backend:
             created = workflow.submit(backend, target, workflow.submission(target), dry_run=dry_run)
     name = created["metadata"]["name"]
-    return Run(name, target.namespace, backend.connection.server, dry_run, created, connector)
+    return Run(name, target.namespace, backend.connection.server, dry_run, created, opens)
 
 
 def wait(  # noqa: PLR0913
@@ -156,21 +156,19 @@ def wait(  # noqa: PLR0913
         StillRunning: The timeout expired (exit code 124), or the server was unreachable for 15 minutes (69).
         RunError: The arguments are invalid, or the Workflow cannot be read.
     """
-    if not isinstance(timeout, int | float | timedelta | None):
-        raise RunError(f"timeout is {timeout!r}, expected seconds or a timedelta")
-    limit = timeout if timeout is None or isinstance(timeout, timedelta) else timedelta(seconds=timeout)
+    limit = limit_of(timeout)
     if isinstance(run, Run) and (namespace or kubeconfig or context or service):
         raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
     if isinstance(run, Run) and run.dry_run:
         raise RunError(f"{run.name} was a dry run, so there is nothing to wait for. Next: submit without dry_run")
-    with _public_errors():
+    with public_errors():
         if isinstance(run, Run):
             with closing(run._connect()) as backend:
                 end = workflow.wait(backend, run.manifest, limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
             checked({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
-            with closing(_connector(kubeconfig, context, service)()) as backend:
+            with closing(connector(kubeconfig, context, service)()) as backend:
                 end = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), limit)
     if isinstance(end, Unfinished):
         raise StillRunning(end.sentence, end.exit)
@@ -202,7 +200,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
             raise RunError(f"{'; '.join(warnings)}. Next: pass yes=True")
         said.extend(f"warning: {each}" for each in warnings)
 
-    with _public_errors():
+    with public_errors():
         site = as_site(site)
         request = Request.of(site, target_of(site, cluster, None, None), undo=False)
         access = workload_kubeconfig or (kubeconfig if workload_context else None), workload_context
@@ -230,11 +228,17 @@ def target_of(
         text = str(value).lower() if isinstance(value, bool) else str(value)
         if given.setdefault(name, text) != text:
             raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")
-    with _public_errors():
+    with public_errors():
         return resolve(as_site(site), namespace, given, _HINTS)
 
 
-def _connector(
+def limit_of(timeout: float | timedelta | None) -> timedelta | None:
+    if not isinstance(timeout, int | float | timedelta | None):
+        raise RunError(f"timeout is {timeout!r}, expected seconds or a timedelta")
+    return timeout if timeout is None or isinstance(timeout, timedelta) else timedelta(seconds=timeout)
+
+
+def connector(
     kubeconfig: str | os.PathLike[str] | None, context: str | None, service: "WorkflowsService | None"
 ) -> Callable[[], Backend]:
     """Return a function that connects to the chosen server.
@@ -251,7 +255,7 @@ def _connector(
 
 
 @contextmanager
-def _public_errors() -> Iterator[None]:
+def public_errors() -> Iterator[None]:
     try:
         yield
     except workflow.CreateUnconfirmed as error:

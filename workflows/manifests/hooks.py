@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from guards.shared.durations import format_duration
 from guards.shared.hooks import CALL, DRY_RUN, Phase
 from guards.shared.stages import REFERENCED
+from guards.shared.trials import TRIALS, TRY, VERDICT
 from workflows.manifests import storage
 from workflows.manifests.hook_access import with_kubeconfig
 from workflows.manifests.hook_code import Loader
@@ -25,11 +26,12 @@ ENCODED = "rollout-values"
 The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
 """
 
-_CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
+CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
 """Argo expression that decodes the input parameter listing the hooks to run and their values.
 
 An empty input is replaced with `e30=`, the base64 of an empty JSON object.
 """
+_OF_TRIALS = re.compile(rf"{TRY}-|({TRY}|{TRIALS}|{VERDICT})$")
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 
 
@@ -68,7 +70,7 @@ def workflow_fields(site: Site) -> Manifest:
 
 
 def without_code(site: Site, template: Manifest) -> Manifest:
-    """Return the WorkflowTemplate with the templates and arguments of Python hooks emptied.
+    """Return the WorkflowTemplate with the templates and arguments of Python hooks emptied, and their trials removed.
 
     `doctor` can then compare two WorkflowTemplates without importing the hook files.
     """
@@ -83,7 +85,8 @@ def without_code(site: Site, template: Manifest) -> Manifest:
         return each | {"steps": steps}
 
     spec = template["spec"]
-    return template | {"spec": spec | {"templates": list(map(reduced, spec.get("templates", [])))}}
+    kept = (each for each in spec.get("templates", []) if not (names and _OF_TRIALS.match(each.get("name", ""))))
+    return template | {"spec": spec | {"templates": list(map(reduced, kept))}}
 
 
 def _name(phase: Phase, hook: Hook) -> str:
@@ -91,7 +94,7 @@ def _name(phase: Phase, hook: Hook) -> str:
 
 
 def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
-    steps = [_step(hook, template) for hook, template in hooks]
+    steps = [step_of(hook, template, hook.name) for hook, template in hooks]
     if phase is Phase.AFTER_ROLLOUT:
         steps = [step | {"continueOn": {"failed": True, "error": True}} for step in steps]
     results = [_result(step["name"], step["name"]) for step in steps]
@@ -104,20 +107,20 @@ def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
     }
 
 
-def _step(hook: Hook, template: Manifest) -> Manifest:
-    """Return the Argo step that calls a hook.
+def step_of(hook: Hook, template: Manifest, key: str, values: str = "") -> Manifest:
+    """Return the Argo step that calls a hook if the call has `key`. `values` is an expression to use instead of its.
 
     Its arguments must be valid even if the hook is skipped, because Argo substitutes them before it evaluates the
     step's `when` condition.
     """
-    own = f"{_CALLS}['{hook.name}']"
+    own = values or f"{CALLS}['{key}']"
     known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in hook.values}
     known |= {ENCODED: f"{{{{=toBase64(toJson({own}))}}}}"} | hook.with_
     given = {each["name"]: known[each["name"]] for each in _parameters(template) if each["name"] in known}
     return {
-        "name": hook.name,
+        "name": key,
         "template": template["name"],
-        "when": f"{{{{='{hook.name}' in {_CALLS}}}}}",
+        "when": f"{{{{='{key}' in {CALLS}}}}}",
         **({"arguments": {"parameters": _pairs(given)}} if given else {}),
     }
 

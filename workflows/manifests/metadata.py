@@ -12,6 +12,8 @@ REMEDIATOR = "capi-rollout-remediator"
 
 It is generated only if remediation is enabled.
 """
+DRILLER = "capi-rollout-drill"
+"""The ServiceAccount of a drill's own steps. It may only read."""
 SENSOR = "capi-rollout-sensor"
 EVENT_SOURCE = "capi-rollout-event-source"
 BACKSTOP = "capi-rollout-backstop"

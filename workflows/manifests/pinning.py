@@ -35,7 +35,7 @@ def pinned(template: Manifest, kept: timedelta) -> Manifest:
         "ttlStrategy": {f"secondsAfter{phase}": seconds for phase in ("Completion", "Success", "Failure")},
         "podGC": {"labelSelector": NO_POD},
         "automountServiceAccountToken": True,
-        "templates": [_pinned_step(step, spec["serviceAccountName"]) for step in spec["templates"]],
+        "templates": [pinned_step(step, spec["serviceAccountName"]) for step in spec["templates"]],
     }
     if hook := spec.get("hooks", {}).get("exit"):
         pins["onExit"] = hook["template"]  # takes precedence over hooks.exit
@@ -44,7 +44,7 @@ def pinned(template: Manifest, kept: timedelta) -> Manifest:
     return template | {"spec": spec | pins}
 
 
-def _pinned_step(step: Manifest, account: str) -> Manifest:
+def pinned_step(step: Manifest, account: str) -> Manifest:
     """Return the Argo template with its timeouts, retries and similar fields set explicitly.
 
     Otherwise `templateDefaults` or a Workflow-level `retryStrategy` could fill in these fields and change how the step

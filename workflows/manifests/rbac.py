@@ -9,18 +9,23 @@ from collections.abc import Iterable, Iterator
 from guards.kube.access import (
     BACKSTOP_RUN_RULES,
     BACKSTOP_VERBS,
+    CAUSE_RULES,
+    DRILL_RULES,
     EVENT_SOURCE_VERBS,
     HOOK_RULES,
+    ROLLOUT_PERMIT,
     RUN_RULES,
     SENSOR_RULES,
     Rule,
     cluster_rules,
+    read_only,
     rules_for,
 )
 from guards.shared.naming import attention_lease_name, lease_name, permit_name
-from workflows.manifests import checks, preconditions
+from workflows.manifests import checks, preconditions, talosctl
 from workflows.manifests.metadata import (
     BACKSTOP,
+    DRILLER,
     EVENT_SOURCE,
     REMEDIATOR,
     RUNNER,
@@ -73,11 +78,19 @@ The namespace is empty for a ClusterRole.
 def grants(site: Site) -> Iterator[Grant]:
     """Yield every exported Role with the ServiceAccounts bound to it."""
     steps = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
-    yield RUN_ROLE, site.argo.namespace, RUN_RULES, steps
+    yield (
+        RUN_ROLE,
+        site.argo.namespace,
+        RUN_RULES + (CAUSE_RULES if site.has_hooks or talosctl.image(site) else ()),
+        steps,
+    )
+    readers = (*steps, DRILLER)
     if site.has_hooks:
         yield HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, (HOOK_ACCOUNT, *users_accounts(site))
-    yield from ((checks.ROLE, namespace, rules, steps) for namespace, rules in checks.rules(site).items())
-    yield from ((preconditions.ROLE, namespace, rules, steps) for namespace, rules in preconditions.rules(site).items())
+    yield from ((checks.ROLE, namespace, rules, readers) for namespace, rules in checks.rules(site).items())
+    yield from (
+        (preconditions.ROLE, namespace, rules, readers) for namespace, rules in preconditions.rules(site).items()
+    )
     for namespace in site.namespaces:
         adapters = site.adapters_in(namespace)
         machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
@@ -92,10 +105,14 @@ def grants(site: Site) -> Iterator[Grant]:
                     machines, leases, remediator=account == REMEDIATOR, permits=permits, providers=providers
                 )
                 yield name, namespace, rules, (account,)
+        reads = read_only(cluster_rules(machines, (), providers=providers))
+        gate = rules_for((ROLLOUT_PERMIT,), ("get",)) if any(map(site.enforces, site.clusters_in(namespace))) else ()
+        yield DRILLER, namespace, reads + gate, (DRILLER,)
         if site.events.enabled and planes:
             yield EVENT_SOURCE, namespace, rules_for(planes, EVENT_SOURCE_VERBS), (EVENT_SOURCE,)
         if site.backstop and planes:
             yield BACKSTOP, namespace, rules_for(planes, BACKSTOP_VERBS), (BACKSTOP,)
+    yield f"{DRILLER}-run", site.argo.namespace, DRILL_RULES, (DRILLER,)
     if site.has_trigger:
         yield SENSOR, site.argo.namespace, SENSOR_RULES, (SENSOR,)
     if site.backstop:

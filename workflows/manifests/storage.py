@@ -3,7 +3,7 @@
 from guards.exits import Exit
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import Phase
-from guards.shared.storage import ACCESS
+from guards.shared.storage import ACCESS, TRIAL
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from workflows.manifests.hook_source import VARIABLE
 from workflows.manifests.metadata import Manifest
@@ -56,10 +56,19 @@ def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manif
     if verifies:
         found["initContainers"] = [{"name": ACCESS, **container(ACCESS, "reader", "changer")}]
     if phase is Phase.BEFORE_MACHINE:
-        found["outputs"] = {
-            "parameters": [{"name": "result", "valueFrom": {"path": f"{OUTPUTS}/result", "default": ""}}]
-        }
+        found["outputs"] = _result()
     return found
+
+
+def trial(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest:
+    """Return the template of a storage step's trial, which never has the kubeconfig that may change anything."""
+    found = template(site, phase, hook.model_copy(update={"changes": False, "later_changes": False}), encoded)
+    found["container"]["command"].insert(-1, TRIAL)
+    return found | {"outputs": _result(), "serviceAccountName": hook.account, "automountServiceAccountToken": True}
+
+
+def _result() -> Manifest:
+    return {"parameters": [{"name": "result", "valueFrom": {"path": f"{OUTPUTS}/result", "default": ""}}]}
 
 
 def _own_key(secret: str) -> Manifest:

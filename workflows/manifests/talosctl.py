@@ -9,10 +9,11 @@ With an init container, a failed image pull would keep the step from starting an
 from guards.parameters import SCOPES
 from guards.shared.naming import TALOSCTL, TALOSCTL_FOLDER
 from guards.shared.suspension import WAIT
+from guards.shared.trials import DRILL
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 
-_STEPS = ("preflight", *SCOPES, WAIT)
+_STEPS = ("preflight", *SCOPES, WAIT, DRILL)
 _NAME = "talosctl"
 _ROOM = "512Mi"
 """The memory limit and volume size of the talosctl sidecar.
@@ -36,7 +37,7 @@ def with_talosctl(site: Site, template: Manifest) -> Manifest:
     """
     if (reference := image(site)) is None:
         return template
-    steps = [_with_sidecar(each, reference) if _evaluates(each) else each for each in template["spec"]["templates"]]
+    steps = [with_sidecar(each, reference) if _evaluates(each) else each for each in template["spec"]["templates"]]
     return template | {"spec": template["spec"] | {"templates": steps}}
 
 
@@ -44,7 +45,7 @@ def _evaluates(step: Manifest) -> bool:
     return "script" in step and step["script"]["command"][-1] in _STEPS
 
 
-def _with_sidecar(step: Manifest, reference: str) -> Manifest:
+def with_sidecar(step: Manifest, reference: str) -> Manifest:
     script, mount = step["script"], {"name": _NAME, "mountPath": TALOSCTL_FOLDER}
     resources = script["resources"]
     sidecar = {

@@ -20,9 +20,9 @@ from workflows.yamls.hints import did_you_mean
 HOOK_ACCOUNT = "capi-rollout-hook"
 """The default ServiceAccount of hooks. It may only write Argo's task results."""
 RESERVED_ACCOUNTS = frozenset(
-    f"capi-rollout-{name}" for name in ("runner", "remediator", "sensor", "event-source", "backstop")
+    f"capi-rollout-{name}" for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill")
 )
-"""The orchestrator's own ServiceAccounts. Hooks must not use them, because each can write permits or start a run."""
+"""The orchestrator's own ServiceAccounts. Hooks must not use them, because most can write permits or start a run."""
 LONGEST_NAME = 40
 """Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
 

@@ -106,6 +106,8 @@ class Site(Part):
 
     Hooks set on a cluster or pool run after these.
     """
+    try_hooks: bool = False
+    """Enforce mode: before its first permit, a run proves that its hooks can start, without calling them."""
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
     control_plane_provider: Provider = registry.DEFAULT

@@ -61,7 +61,7 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
     """
-    limit = _duration(timeout) if timeout is not None else None
+    limit = timeout_of(timeout) if timeout is not None else None
     if (watch or wait) and dry_run is not DryRun.NONE:
         raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
     if timeout is not None and not (watch or wait or (every and dry_run is DryRun.NONE)):
@@ -155,7 +155,7 @@ def _created(workflow: "Object", dry_run: DryRun) -> str:
     return f"{_full_name(workflow)} created" + ("" if dry_run is DryRun.NONE else f" ({dry_run} dry run)")
 
 
-def _duration(text: str) -> timedelta:
+def timeout_of(text: str) -> timedelta:
     try:
         return parse_duration(text)
     except ValueError as error:

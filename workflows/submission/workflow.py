@@ -61,7 +61,7 @@ def submission(target: Target) -> Object:
 
 def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> Object:
     """Check that the template is installed and compatible, then create the Workflow with a single request."""
-    template = _template(client, target.namespace)
+    template = _template(client, target.namespace, body["spec"]["workflowTemplateRef"]["name"])
     check_template(template, target)
     metadata = body["metadata"]
     assigned = metadata.get("labels", {}) | instance_labels(_instance_id(template, target))
@@ -75,7 +75,7 @@ def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> O
     except Invalid as error:
         raise Problem(Exit.USAGE, str(error)) from error
     except Unreachable as error:
-        selector = f"capi-rollout/cluster={target.parameters.cluster_name}"
+        selector = "=".join(next(iter(metadata["labels"].items())))
         namespace = f"-n {target.namespace}"
         listing = f"kubectl {namespace} get workflows" if isinstance(client, Client) else f"argo list {namespace}"
         raise CreateUnconfirmed(
@@ -128,14 +128,15 @@ def _instance_id(template: Object, target: Target) -> str | None:
     return applied or target.instance_id
 
 
-def _template(client: Backend, namespace: str) -> Object:
+def _template(client: Backend, namespace: str, name: str) -> Object:
     try:
-        return client.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
+        return client.get(WORKFLOW_TEMPLATE_KIND, namespace, name)
     except NotServed as error:
         text = f"{client.connection.server} does not run Argo Workflows: {error}. Next: check --context"
         raise Problem(error.exit, text) from error
     except NotFound as error:
-        text = f"there is no WorkflowTemplate {WORKFLOW_TEMPLATE} in namespace {namespace}. Next: {APPLY}, or pass -n"
+        first = "" if name == WORKFLOW_TEMPLATE else "capi-rollout export, add the file that it names, and "
+        text = f"there is no WorkflowTemplate {name} in namespace {namespace}. Next: {first}{APPLY}, or pass -n"
         raise Problem(Exit.CONTRACT, text) from error
     except Invalid as error:  # Argo Server rejects a template of another controller instance
         raise Problem(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error

@@ -11,6 +11,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
 from guards.kube.argo.nodes import FAILED, STEPS, Step, nodes_by_id, nodes_of, oldest_first, queue_nodes, read_steps
 from guards.kube.argo.rounds import hook_runs, template_of
+from guards.kube.argo.unstarted import is_failed_hook, with_causes
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import flag, text
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -19,6 +20,7 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
 from guards.shared.stages import CONCLUDE, ROUNDS
 from guards.shared.suspension import SUSPEND, WAIT
+from guards.shared.trials import TRIALS, VERDICT
 
 SETTLE = timedelta(seconds=30)
 """How long the exit handler waits for Argo to record the steps that just finished in the Workflow's status.
@@ -27,7 +29,7 @@ If they are not recorded by then, the run's outcome is unknown.
 """
 
 _CODE = re.compile(r"exit code (\d{1,3})\)?:? ?(.*)", re.DOTALL)
-_OURS = re.compile(rf"\]\.{ROUNDS}\[|\.onExit")
+_OURS = re.compile(rf"\]\.({ROUNDS}|{TRIALS}|talosctl)\[|\.onExit")
 """Matches the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
 
 These are the exit handler, and the steps that run hooks and display progress. Failures of hook and progress steps are
@@ -51,7 +53,8 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
     until = clock.now() + SETTLE
     while True:
         try:
-            result = judge(cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name), parameters)
+            workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+            result = judge(with_causes(cluster, workflow, is_failed_hook), parameters)
         except NotFound:
             return Result(Exit.BUG, f"{where} does not exist: the outcome is not established")
         except KubeError as error:
@@ -74,10 +77,23 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     """
     if text(workflow, "metadata", "uid") != parameters.workflow_uid:
         return Result(Exit.BUG, f"Workflow {parameters.workflow_name} was recreated with another UID")
-    result = without_slot(workflow) or _of_steps(workflow, parameters)
+    result = without_slot(workflow) or _failed_trials(workflow) or _of_steps(workflow, parameters)
     if result is None or result.exit is Exit.DONE:
         result = _added_step_failure(workflow) or result
     return result and _with_after_rollout(workflow, result)
+
+
+def _failed_trials(workflow: Object) -> Result | None:
+    """Return the result of a run that ended at its trials, or None."""
+    nodes = nodes_of(workflow)
+    failed = [node for node in nodes if text(node, "templateName") == TRIALS and text(node, "phase") in FAILED]
+    if not failed:
+        return None
+    pods = oldest_first(n for n in nodes if (text(n, "templateName"), text(n, "type")) == (VERDICT, "Pod"))
+    if text(workflow, "spec", "shutdown"):
+        return Result(Exit.INTERRUPTED, "the run was stopped before its first permit; next: submit another run")
+    message = text(pods[-1] if pods else failed[0], "message")
+    return of_message(message) or Result(Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}")
 
 
 def _with_after_rollout(workflow: Object, result: Result) -> Result:

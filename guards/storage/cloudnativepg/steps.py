@@ -30,6 +30,10 @@ def record(call: Call) -> Record:
     return {"instances": _RECORDED.dump_python(found, mode="json")} if found else {}
 
 
+def describe(record: Record) -> str:
+    return f"the instances {', '.join(str(each.instance) for each in _recorded(record))} with their volumes"
+
+
 def prepare(call: Call, record: Record) -> list[Action]:
     return []  # the operator switches the primary over when its Node is cordoned
 

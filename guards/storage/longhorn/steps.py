@@ -17,6 +17,11 @@ def record(call: Call) -> Record:
     return next((record_of(each) for each in nodes if each.name == call.values["node"]), {})
 
 
+def describe(record: Record) -> str:
+    disks = ", ".join(each.spec["path"] for each in parse_record(record).disks)
+    return f"the replicas on the disks {disks}" if disks else "its Longhorn Node, which has no disk"
+
+
 def prepare(call: Call, record: Record) -> list[Action]:
     """Longhorn needs nothing before a drain."""
     return []

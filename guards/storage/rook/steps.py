@@ -37,6 +37,10 @@ def record(call: Call) -> Record:
     return asdict(Recorded(fsids[0], sorted(each.uuid for each in local), sorted({each.host for each in local})))
 
 
+def describe(record: Record) -> str:
+    return f"the OSDs {', '.join(_parsed(record).osds)}"
+
+
 def prepare(call: Call, record: Record) -> list[Action]:
     recorded, toolbox = _parsed(record), toolbox_of(call)
     current = map_of(toolbox, recorded.fsid)

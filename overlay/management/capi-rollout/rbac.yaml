@@ -10,6 +10,14 @@ metadata:
 apiVersion: v1
 kind: ServiceAccount
 metadata:
+  name: capi-rollout-drill
+  namespace: argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
   name: capi-rollout-event-source
   namespace: argo
   labels:
@@ -166,6 +174,74 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
+  name: capi-rollout-drill
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+rules:
+- apiGroups:
+  - cluster.x-k8s.io
+  resources:
+  - clusters
+  - machines
+  - machinesets
+  - machinedeployments
+  - machinehealthchecks
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - controlplane.cluster.x-k8s.io
+  resources:
+  - taloscontrolplanes
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - bootstrap.cluster.x-k8s.io
+  resources:
+  - talosconfigs
+  - talosconfigtemplates
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - infrastructure.cluster.x-k8s.io
+  resources:
+  - metalmachines
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - capi-rollout.github.io
+  resources:
+  - rolloutpermits
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: capi-rollout-drill
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: capi-rollout-drill
+subjects:
+- kind: ServiceAccount
+  name: capi-rollout-drill
+  namespace: argo
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
   name: capi-rollout-event-source
   namespace: default
   labels:
@@ -193,6 +269,50 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: capi-rollout-event-source
+  namespace: argo
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: capi-rollout-drill-run
+  namespace: argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+rules:
+- apiGroups:
+  - argoproj.io
+  resources:
+  - workflowtaskresults
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - workflows
+  verbs:
+  - get
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - list
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: capi-rollout-drill-run
+  namespace: argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: capi-rollout-drill-run
+subjects:
+- kind: ServiceAccount
+  name: capi-rollout-drill
   namespace: argo
 ---
 apiVersion: rbac.authorization.k8s.io/v1

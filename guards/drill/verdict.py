@@ -1,0 +1,83 @@
+"""The subcommand `verdict`, whose pod runs beside the trials and reports their result.
+
+Argo enforces the timeout of a pod that is never scheduled only when something else changes. The end of this pod is that
+change.
+"""
+
+from guards.core.verdict import Finding, Result
+from guards.drill.rows import DrillRow, encode_rows, lines, parse_rows, tally
+from guards.drill.trials import trial_rows
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.event_output import output
+from guards.kube.argo.nodes import nodes_of
+from guards.kube.argo.unstarted import CANNOT_START, pending_for, with_causes
+from guards.kube.errors import KubeError, Unreachable
+from guards.kube.fields import text
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.output.journal import Journal
+from guards.parameters import VerdictParameters
+from guards.shared.cli_hints import cli_hint
+from guards.shared.hooks import names_in_call
+from guards.shared.trials import DRILL, ROWS, SIDECAR, TRY
+
+PAUSE = 2.0
+USUAL_START = 10.0
+"""The seconds that a pod may be pending before its Events are read."""
+
+
+def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters) -> Result:
+    """Wait for the trials, print one row for each, and fail if any has failed. A drill's other rows come first."""
+    try:
+        rows = _awaited(cluster, clock, journal, parameters)
+    except KubeError as error:
+        return journal.end(clock.now(), Result(error.exit, str(error)))
+    journal.outputs({ROWS: encode_rows(rows)})
+    journal.table(line for line, _ in lines(rows))
+    return journal.end(clock.now(), _result(rows, parameters))
+
+
+def _awaited(
+    cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
+) -> list[DrillRow]:
+    follows_the_drill = parameters.drill and SIDECAR not in names_in_call(parameters.call)
+
+    def is_late_trial(node: Object) -> bool:
+        late = text(node, "phase") != "Pending" or pending_for(node, clock.now()).total_seconds() > USUAL_START
+        return late and text(node, "templateName").startswith(f"{TRY}-")
+
+    while True:
+        try:
+            workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        except Unreachable as error:
+            journal.say(clock.now(), f"poll failed: {error}; retrying")
+        else:
+            nodes = nodes_of(with_causes(cluster, workflow, is_late_trial))
+            first = max((parse_rows(output(n, ROWS)) for n in nodes if _is(n, DRILL)), key=len, default=[])
+            rows = trial_rows(nodes, parameters, clock.now())
+            if rows is not None and (first or not follows_the_drill):
+                return first + rows
+            stuck = (n for n in nodes if text(n, "type") == "Pod" and text(n, "message").startswith(CANNOT_START))
+            journal.say(clock.now(), *(f"{text(n, 'displayName')}: {text(n, 'message')}" for n in stuck))
+        clock.wait(PAUSE)
+
+
+def _is(node: Object, template: str) -> bool:
+    return (text(node, "templateName"), text(node, "phase")) == (template, "Succeeded")
+
+
+def _result(rows: list[DrillRow], parameters: VerdictParameters) -> Result:
+    failed = [row for row in rows if row.result == "bad"]
+    cluster = parameters.cluster_name, parameters.cluster_namespace
+    if not rows:
+        return Result(Exit.CONTRACT, "preflight has not named the hooks to try; next: capi-rollout export, then sync")
+    if not failed:
+        return Result(Exit.DONE, tally(rows))
+    first = f"{failed[0].item}: {failed[0].seen}"
+    if parameters.drill:
+        return Result(Exit.REFUSED, f"{tally(rows)}; {first}; next: {failed[0].next}")
+    more = f" ({len(failed) - 1} more failed; to list them: {cli_hint(DRILL, *cluster)})" if failed[1:] else ""
+    said = f"{first}{more}; this run granted no permit; next: {failed[0].next}; then: {cli_hint('submit', *cluster)}"
+    if SIDECAR in names_in_call(parameters.call):
+        return Result(Exit.REFUSED, said)
+    return Result(Exit.REFUSED, str(Finding("hook", f"{said}; to roll out without trials, remove tryHooks")))

@@ -1,0 +1,55 @@
+"""The trial of a storage step. Its pod has only the read-only kubeconfig."""
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import replace
+
+from guards.checks.outcome import Unusable
+from guards.checks.session import require_read_only
+from guards.kube.api.client import Client
+from guards.kube.errors import Forbidden, KubeError
+from guards.shared.hooks import Phase
+from guards.shared.storage import Disks, Entry
+from guards.shared.trials import NODES
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.accounts import Accounts
+from guards.storage.profile import profile_of
+from guards.storage.steps import Call, Refused, System, system_of
+
+MOST_NODES = 30
+"""The number of Nodes that a drill reads. Each takes several requests."""
+
+
+def tried(entry: Entry, phase: Phase, accounts: Accounts, say: Callable[[str], None]) -> str:
+    """Return what the step would destroy on the Nodes that a drill names. Raises Refused.
+
+    A run names none, and nothing is requested: a run waits for an unreachable cluster instead of failing.
+    """
+    system, nodes = system_of(entry), accounts.values.get(NODES, "")
+    with closing(accounts.client(KUBECONFIGS)) as reader:
+        if not nodes:
+            return ""
+        try:
+            require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS}")
+            accounts.require(reader, KUBECONFIGS, profile_of(entry).reads)
+            call = Call(entry, accounts.values, reader, _no_changer, accounts.sleep, say)
+            return "\n".join(at_stake(call, system, nodes.split(","))) if phase is Phase.AFTER_MACHINE else ""
+        except (Forbidden, Unusable) as error:
+            raise accounts.refusal(str(error)) from error
+        except KubeError as error:
+            raise Refused(str(error)) from error
+
+
+def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
+    """Yield a line for each Node on which the system keeps something."""
+    verb = "destroy" if call.entry.disks is Disks.WIPED else "destroy nothing, and wait for"
+    records = {node: system.record(replace(call, values={**call.values, "node": node})) for node in nodes[:MOST_NODES]}
+    yield from (f"after {node} it would {verb} {system.describe(found)}" for node, found in records.items() if found)
+    if not any(records.values()):
+        yield f"{call.entry.kind} keeps nothing on the {len(records)} Nodes that were read"
+    if nodes[MOST_NODES:]:
+        yield f"{len(nodes) - MOST_NODES} more Nodes were not read"
+
+
+def _no_changer() -> Client:
+    raise Refused("a trial may not change anything", final=True)

@@ -1,0 +1,133 @@
+"""The templates of trials and of the drill: what they may run, and what they may not."""
+
+import json
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from guards.kube.access import READ
+from guards.shared.trials import Method, parse_trials
+from tests.authoring.hooked import DRAIN, MINE, NOTIFY, written
+from workflows import Site
+from workflows.manifests import hooks, rbac
+from workflows.manifests.metadata import DRILLER
+from workflows.template import build, of_drills
+
+OWN = "USER-CODE"
+KINDS = f"""
+    from hera.workflows import models
+    @script()
+    def hook(dry_run=""):
+        print("{OWN}")
+    probe = models.Probe(exec=models.ExecAction(command=["{OWN}"]))
+    box = Container(
+        name="box", command=["{OWN}"], args=["{OWN}", "{{{{retries}}}}"], startup_probe=probe,
+        lifecycle=models.Lifecycle(post_start=models.LifecycleHandler(exec=probe.exec)),
+        init_containers=[UserContainer(name="first", image="a:1", command=["{OWN}"], mirror_volume_mounts=True)],
+        sidecars=[UserContainer(name="side", image="a:1", args=["{OWN}"])],
+        synchronization=models.Synchronization(mutexes=[models.Mutex(name="{OWN}")]),
+    )
+    shell = Script(name="shell", command=["sh"], source="{OWN}")
+    group = ContainerSet(name="group", containers=[ContainerNode(name="main", image="a:1", command=["{OWN}"])])
+    patched = Container(name="patched", command=["a"], pod_spec_patch='containers: [{{name: main, command: [{OWN}]}}]')
+    resource = Resource(name="resource", action="get", manifest="{{kind: Pod, metadata: {{name: {OWN}}}}}")
+    status = Container(name="status", command=["a"], env=[Env(name="A", value="{{{{workflow.status}}}}")])
+"""
+METHODS = {
+    "mine": Method.IMPORTS,
+    "drain": Method.REFERENCE,
+    **dict.fromkeys(("box", "shell", "group"), Method.STARTED),
+    **dict.fromkeys(("patched", "resource", "status"), Method.OPAQUE),
+}
+EVERY = [MINE, DRAIN, *({"name": name, "python": f"mine.py:{name}"} for name in list(METHODS)[2:])]
+
+
+def site_with(folder: Path, given: Any, code: str = KINDS, **more: Any) -> Site:
+    return Site.load(written(folder, given, code, **more))
+
+
+def drill_of(site: Site) -> Any:
+    return of_drills(site, hooks.templates(site))
+
+
+def by_name(template: Any) -> dict[str, Any]:
+    return {each["name"]: each for each in template["spec"]["templates"]}
+
+
+def methods(template: Any) -> dict[str, Method]:
+    inputs = {each["name"]: each.get("value") for each in by_name(template)["verdict"]["inputs"]["parameters"]}
+    return {trial.title.split()[-1]: trial.method for trial in parse_trials(inputs["trials"])}
+
+
+def test_drill_has_no_code_of_a_hook_that_has_not_opted_in(tmp_path: Path) -> None:
+    template = drill_of(site_with(tmp_path, {"afterRollout": EVERY}))
+    assert methods(template) == METHODS
+    assert (OWN in json.dumps(template), "templateRef" in json.dumps(template)) == (False, False)
+
+
+def test_only_a_drill_calls_a_hook_that_has_opted_in(tmp_path: Path) -> None:
+    site = site_with(tmp_path, {"afterMachine": [MINE | {"drill": True}]}, tryHooks=True)
+    in_drill, in_run = (by_name(each)["try-after-machine-mine"] for each in (drill_of(site), build(site)))
+    assert (OWN in json.dumps(in_drill), OWN in json.dumps(in_run)) == (True, False)
+    assert in_drill["serviceAccountName"] == in_run["serviceAccountName"] == "capi-rollout-hook"
+    assert not {"retryStrategy"} & {*in_drill, *in_run}  # Argo would not end a pod that is never scheduled
+
+
+def test_no_step_that_grants_permits_follows_failed_trials(tmp_path: Path) -> None:
+    given = {"afterMachine": [NOTIFY]}
+    assert "trials" not in by_name(build(site_with(tmp_path, given)))
+    site = site_with(tmp_path, given, tryHooks=True, preconditions={"talosctl": {"tag": "v1.12.6"}})
+    steps = [step for (step,) in by_name(build(site))["rollout"]["steps"]]
+    assert [step["name"] for step in steps[:5]] == ["talosctl", "preflight", "trials", "control-plane", "workers"]
+    assert [step["name"] for step in steps[:3] if "continueOn" in step] == ["preflight"]
+    assert [step["name"] for step in by_name(build(site))["trials"]["steps"][0] if "continueOn" in step] == ["try"]
+
+
+def test_drill_has_no_lock_no_label_of_a_run_and_no_credential_that_can_destroy(tmp_path: Path) -> None:
+    storage = [{"kind": kind, "disks": "wiped"} for kind in ("rook", "longhorn", "cloudnativepg")]
+    site = site_with(tmp_path, {}, storage=storage, remediation={"enabled": True})
+    template, runs = drill_of(site), json.dumps(build(site))
+    for word in ('"synchronization"', "capi-rollout/cluster", "capi-rollout-storage-", site.remediation.talos_secret):
+        assert (word in runs, word in json.dumps(template)) == (True, False), word
+    accounts = {each.get("serviceAccountName", DRILLER) for each in template["spec"]["templates"]}
+    assert accounts == {DRILLER, "capi-rollout-hook"}
+    rules = [rule for _, _, rules, holders in rbac.grants(site) if DRILLER in holders for rule in rules]
+    assert {rule.resources for rule in rules if set(rule.verbs) - set(READ)} == {("workflowtaskresults",)}
+
+
+@pytest.mark.parametrize(
+    ("body", "missing"),
+    [
+        ("import os.path, json; from xml.dom import minidom; from six.moves import queue", ""),
+        ("import absent, json; from other.part import name", "absent, other.part.name"),
+        ("if dry_run:\n        import absent", "absent"),
+        ("try:\n        import absent\n    except ImportError:\n        pass", ""),
+        ("import space.there, space.absent, package.made_by_its_code", "space.absent"),
+    ],
+)
+def test_trial_finds_imports_without_running_them(body: str, missing: str, tmp_path: Path) -> None:
+    for file in ("space/there.py", "package/__init__.py", "six.py"):
+        (tmp_path / file).parent.mkdir(exist_ok=True)
+        (tmp_path / file).write_text("raise SystemExit(9)")
+    code = f"@script(image='own:1')\ndef hook(dry_run=''):\n    {body}\n"
+    trial = by_name(drill_of(site_with(tmp_path, {"afterMachine": [MINE]}, code)))["try-after-machine-mine"]
+    source = trial["script"]["source"].replace("/dev/termination-log", "log")
+    done = subprocess.run([sys.executable, "-S", "-c", source], cwd=tmp_path, capture_output=True, text=True)
+    assert (done.returncode, done.stderr.strip().partition("module ")[2]) == (bool(missing), missing)
+
+
+@pytest.mark.thorough
+def test_argo_lint_accepts_the_trials_of_every_kind_of_hook(tool: Callable[[str], str], tmp_path: Path) -> None:
+    called = [MINE | {"drill": True}, NOTIFY | {"drill": True}]
+    given = {"beforeMachine": called, "afterMachine": called, "afterRollout": EVERY[2:]}
+    more = {"preconditions": {"talosctl": {"tag": "v1.12.6"}}, "storage": [{"kind": "rook", "disks": "kept"}]}
+    site, plain = site_with(tmp_path, given, tryHooks=True, **more), site_with(tmp_path, {})
+    for number, document in enumerate((build(site), drill_of(site), drill_of(plain))):
+        (file := tmp_path / f"{number}.yaml").write_text(yaml.safe_dump(document))
+        done = subprocess.run([tool("argo"), "lint", "--offline", "--strict", file], capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr

@@ -1,0 +1,182 @@
+"""The verdict on trials, and why a pod cannot start, from a Workflow's nodes and its pods' Events."""
+
+import io
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from guards.drill.rows import DrillRow, encode_rows, lines
+from guards.drill.verdict import run_verdict
+from guards.exits import Exit
+from guards.kube.argo.unstarted import CANNOT_START, unscheduled_hook, with_causes
+from guards.kube.argo.workflow import judge
+from guards.kube.errors import Forbidden
+from guards.output.journal import Journal
+from guards.parameters import Parameters, VerdictParameters
+from guards.shared.hooks import encode_call
+from guards.shared.trials import Method, Trial, encode_trials
+from workflows.drills.workflow import rows_of
+
+NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
+TRIAL = Trial("after-machine-a", "afterMachine hook a", Method.IMPORTS, 120)
+CALL = encode_call({TRIAL.name: {}})
+DEADLINE = "Pod was active on the node longer than the specified deadline"
+MOUNT = ("FailedMount", 'MountVolume.SetUp failed for volume "v" : secret "token" not found', "")
+PULL = ("Failed", 'Failed to pull image "a:1": not found', "spec.containers{main}")
+GOOD, BAD = DrillRow("cluster", "good", "read"), DrillRow("check a", "bad", "red", "capi-rollout doctor")
+
+
+def node(template: str, phase: str, message: str = "", kind: str = "Pod", **outputs: str) -> dict[str, Any]:
+    found = {"name": f"wf[0].{template}", "templateName": template, "type": kind, "phase": phase, "message": message}
+    rows = [{"name": name, "value": value} for name, value in outputs.items()]
+    call = {"parameters": [{"name": "call", "value": CALL}]}
+    return found | {"startedAt": "2026-01-01T12:00:00Z", "outputs": {"parameters": rows}, "inputs": call}
+
+
+def workflow(*nodes: Any, phase: str = "Running") -> dict[str, Any]:
+    status = {"phase": phase, "nodes": {f"wf-{number}": each for number, each in enumerate(nodes)}}
+    return {"metadata": {"name": "wf", "namespace": "argo", "uid": "u"}, "status": status}
+
+
+class Argo:
+    """A Workflow that never changes, the Events of its first pod, and a clock."""
+
+    def __init__(self, *nodes: Any, events: Any = ()) -> None:
+        self.workflow, self.events, self.waited = workflow(*nodes), events, 0.0
+
+    def get(self, *_: Any) -> Any:
+        return self.workflow
+
+    def list(self, kind: Any, namespace: str, labels: str, read: Any) -> Any:
+        if self.events is None:
+            raise Forbidden("no")
+        found = [("wf-try-a-0", *each) for each in self.events] + [("wf-try-a-10", "FailedMount", "another" * 40, "")]
+        return [
+            read({"regarding": {"kind": "Pod", "name": pod, "fieldPath": path}, "reason": reason, "note": note})
+            for pod, reason, note, path in found
+        ]
+
+    def now(self) -> datetime:
+        return NOON + timedelta(seconds=self.waited)
+
+    def wait(self, seconds: float) -> None:
+        self.waited += seconds
+        if self.waited > 600:
+            raise TimeoutError
+
+    def verdict(self, *, drill: bool = False, call: str = CALL, trial: Trial = TRIAL) -> Any:
+        own = {"workflowName": "wf", "workflowNamespace": "argo", "workflowUid": "u", "drill": drill, "call": call}
+        own |= {"clusterName": "lab", "clusterNamespace": "default", "trials": encode_trials([trial])}
+        return run_verdict(self, self, Journal(io.StringIO()), VerdictParameters.model_validate(own))
+
+
+@pytest.mark.parametrize(
+    ("phase", "message", "events", "cause"),
+    [
+        ("Pending", "PodInitializing", [MOUNT], MOUNT[1]),
+        ("Failed", DEADLINE, [PULL, ("Failed", "Error: ErrImagePull", PULL[2])], PULL[1]),
+        ("Failed", "timeout", [("FailedScheduling", "no claim", "")], "no claim"),
+        ("Pending", "Unschedulable: no claim", None, "Unschedulable: no claim"),
+        ("Pending", "PodInitializing", [("FailedScheduling", "full", ""), ("Scheduled", "", "")], None),
+        ("Failed", DEADLINE, [MOUNT, PULL, ("Started", "", PULL[2])], None),
+        ("Pending", "PodInitializing", [PULL, ("Pulled", "", PULL[2])], None),
+        ("Failed", "main: Error (exit code 1)", [MOUNT], None),
+    ],
+)
+def test_cause_is_a_warning_that_the_pod_has_not_got_past(phase: str, message: str, events: Any, cause: Any) -> None:
+    argo = Argo(node(TRIAL.template, phase, message), events=events)
+    found = with_causes(argo, argo.workflow, lambda _: True)["status"]["nodes"]["wf-0"]["message"]
+    assert found == (CANNOT_START + cause if cause else message)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "code", "said"),
+    [
+        ([node(TRIAL.template, "Succeeded")], Exit.DONE, "1 passed"),
+        ([node(TRIAL.template, "Failed", "main: Error (exit code 1): no module x")], Exit.REFUSED, "a: no module x"),
+        ([node(TRIAL.template, "Error", 'pods "p" is forbidden: violates it')], Exit.REFUSED, "start: violates it"),
+        ([node(TRIAL.template, "Pending", "PodInitializing")], Exit.REFUSED, "not started within 120s"),
+        ([node("try", "Succeeded", kind="DAG")], Exit.REFUSED, "has no result"),
+    ],
+)
+def test_only_a_trial_that_succeeded_passes(nodes: Any, code: Exit, said: str) -> None:
+    result = Argo(*nodes).verdict()
+    assert (result.exit, said in result.sentence) == (code, True), result
+
+
+@pytest.mark.parametrize("nodes", [[], [node(TRIAL.template, "Running")], [node("try", "Succeeded") | {"inputs": {}}]])
+def test_verdict_waits_for_a_trial_that_argo_has_not_finished(nodes: Any) -> None:
+    with pytest.raises(TimeoutError):
+        Argo(*nodes).verdict()
+
+
+def test_call_without_hooks_or_with_an_unknown_one_fails_and_a_reference_is_not_tried() -> None:
+    assert Argo().verdict(call="e30=").exit is Exit.CONTRACT
+    assert Argo().verdict(call=encode_call({"other": {}})).exit is Exit.REFUSED
+    result = Argo().verdict(trial=Trial(TRIAL.name, "a", Method.REFERENCE, 1))
+    assert (result.exit, result.sentence) == (Exit.DONE, "0 passed, 0 failed, 1 not tried")
+
+
+@pytest.mark.parametrize(("drill", "seconds"), [(True, 32), (False, 122)])
+def test_drill_gives_up_early_on_a_pod_that_cannot_start(drill: bool, seconds: int) -> None:
+    nodes = node(TRIAL.template, "Pending"), node("drill", "Succeeded", rows=encode_rows([GOOD]))
+    argo = Argo(*nodes, events=[MOUNT])
+    result = argo.verdict(drill=drill)
+    assert (result.exit, argo.waited, "create secret generic token" in result.sentence) == (Exit.REFUSED, seconds, True)
+
+
+def test_failed_check_fails_a_drill_without_hooks() -> None:
+    assert Argo(node("drill", "Succeeded", rows=encode_rows([BAD]))).verdict(drill=True, call="").exit is Exit.REFUSED
+
+
+def test_run_ends_with_the_message_of_its_verdict() -> None:
+    nodes = node("trials", "Failed", kind="Steps"), node("verdict", "Failed", "main: Error (exit code 3): why [hook]")
+    result = judge(workflow(*nodes), Parameters(cluster_name="lab", workflow_uid="u"))
+    assert result is not None
+    assert (result.exit, result.sentence) == (Exit.REFUSED, "why [hook]")
+
+
+@pytest.mark.parametrize(
+    ("seconds", "more", "fails"),
+    [
+        (61, {}, True),
+        (59, {}, False),
+        (61, {"hostNodeName": "n"}, False),
+        (61, {"synchronizationStatus": {"a": 1}}, False),
+    ],
+)
+def test_hook_without_a_node_fails_at_its_timeout(seconds: int, more: Any, fails: bool) -> None:
+    pod = (
+        node("hook-after-machine-a", "Pending", "Unschedulable: full") | {"name": "wf[1].after-machine[0].a(0)"} | more
+    )
+    stored = {"storedWorkflowTemplateSpec": {"templates": [{"name": pod["templateName"], "activeDeadlineSeconds": 60}]}}
+    found = unscheduled_hook({"status": stored}, {"id": pod}, NOON + timedelta(seconds=seconds))
+    assert found == (f"afterMachine hook a failed ({CANNOT_START}Unschedulable: full)" if fails else "")
+
+
+@pytest.mark.parametrize(
+    ("nodes", "phase", "results"),
+    [
+        ([node("verdict", "Succeeded", rows=encode_rows([GOOD]))], "Succeeded", ["good"]),
+        ([node("verdict", "Succeeded", rows=encode_rows([GOOD]))], "Running", []),
+        ([node("verdict", "Succeeded", rows=encode_rows([GOOD]))], "Failed", ["bad"]),
+        ([node("verdict", "Failed", rows=encode_rows([GOOD, BAD]))], "Running", ["good", "bad"]),
+        ([node("drill", "Succeeded", rows=encode_rows([GOOD]))], "Succeeded", ["bad"]),
+        ([node("drill", "Pending", CANNOT_START + "no image")], "Running", ["bad"]),
+        ([node("drill", "Error", 'pods "p" is forbidden: violates PodSecurity')], "Running", ["bad"]),
+        ([], "Succeeded", ["bad"]),
+    ],
+)
+def test_command_passes_only_on_the_verdict_of_a_drill_that_succeeded(nodes: Any, phase: str, results: Any) -> None:
+    assert [row.result for row in rows_of(workflow(*nodes, phase=phase), NOON, NOON)] == results
+
+
+def test_table_ends_a_row_with_its_command_and_prints_no_control_character() -> None:
+    rows = [GOOD, DrillRow("check a", "bad", "one\ntwo\x1b", "fix it")]
+    found = [line for line, _ in lines(rows)]
+    assert (found[:2], found[-1], "\x1b" in found[2]) == (
+        ["✔ cluster  read", "✖ check a  one"],
+        " " * 11 + "fix it",
+        False,
+    )

@@ -1,0 +1,56 @@
+"""The `drill` command."""
+
+import shutil
+from contextlib import closing
+from dataclasses import asdict, replace
+from typing import Annotated
+
+import typer
+
+from guards.exits import Exit
+from guards.parameters import ASKED
+from workflows.submission.command import timeout_of
+from workflows.terminal import program
+from workflows.terminal.console import Output, OutputOption, emit, reported, say
+from workflows.terminal.options import Which, parameter_flags
+
+EXAMPLES = """\b
+examples:
+  capi-rollout drill --cluster homelab
+  capi-rollout drill -o json | jq '.rows[] | select(.result != "good")'
+
+Exits with code 3 if an item fails (✖). One that was not tried (⚠) is not a pass, but does not change the exit code."""
+COLOURS = {"good": "green", "bad": "red", "unknown": "yellow", "": "cyan"}
+WIDEST = 120
+
+
+@reported
+@parameter_flags(without=tuple(knob.name for knob in ASKED if not knob.name.startswith("cluster")))
+def drill(
+    which: Which,
+    timeout: Annotated[str | None, typer.Option(metavar="DURATION", help="Maximum wait, such as 5m.")] = None,
+    output: OutputOption = Output.TABLE,
+) -> None:
+    """Try a cluster's preconditions, checks, notification, hooks and storage steps in real pods.
+
+    A drill cannot write a permit, needs no pending change, and may run during a rollout. It calls only hooks that have
+    `drill: true`; of the others it starts the pod with the command replaced. Like `submit`, it uses ARGO_SERVER.
+    """
+    from guards.drill.rows import lines, tally
+    from workflows.drills.workflow import perform
+    from workflows.submission.backend import argo_server
+
+    limit, where = timeout_of(timeout) if timeout is not None else None, which.target()
+    if where.warning:
+        say(f"warning: {where.warning}")
+    server = argo_server(which.kubeconfig, which.context)
+    with closing(server) if server else which.connected() as backend:
+        name, rows = perform(backend, where, limit, say)
+    width = min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST)
+    typed = [replace(row, next=program.as_typed(row.next)) for row in rows]
+    failed = [row.item for row in rows if row.result == "bad"]
+    table = "\n".join(typer.style(line, fg=COLOURS[result]) for line, result in lines(typed, width))
+    emit({"workflow": name, "rows": list(map(asdict, rows))}, output, table=table, name="\n".join(failed))
+    say(tally(rows))
+    if failed:
+        raise typer.Exit(Exit.REFUSED)

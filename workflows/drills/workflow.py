@@ -1,0 +1,78 @@
+"""Submit a drill and wait for its rows, for the CLI and the Python API alike."""
+
+from collections.abc import Callable
+from datetime import datetime, timedelta
+
+from guards.drill.rows import DrillRow, parse_rows
+from guards.drill.trials import PATIENCE
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.api.client import Client
+from guards.kube.argo.event_output import output
+from guards.kube.argo.nodes import FAILED, nodes_of, position
+from guards.kube.argo.unstarted import CANNOT_START, pending_for, with_causes
+from guards.kube.fields import text
+from guards.kube.ports import Object
+from guards.shared.durations import format_duration
+from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
+from guards.shared.trials import DRILL, ROWS, VERDICT
+from workflows.submission import workflow as runs
+from workflows.submission.backend import Backend
+from workflows.terminal.problem import Problem
+from workflows.terminal.target import Target
+
+PAUSE = 2.0
+
+
+def perform(
+    backend: Backend, target: Target, timeout: timedelta | None, tell: Callable[[str], object]
+) -> tuple[str, list[DrillRow]]:
+    """Run a drill, and return the name of its Workflow and its rows. Raises Problem and KubeError."""
+    body, parameters = runs.submission(target), target.parameters
+    described = drill_metadata(parameters.cluster_name, parameters.cluster_namespace)
+    body["metadata"] |= described | {"labels": described["labels"] | instance_labels(target.instance_id)}
+    body["metadata"]["generateName"] = body["metadata"]["generateName"].replace("capi-", "drill-", 1)
+    body["spec"]["workflowTemplateRef"] = {"name": DRILL_TEMPLATE}
+    name = text(runs.submit(backend, target, body, dry_run=False), "metadata", "name")
+    tell(f"workflow.argoproj.io/{name} created")
+    began = backend.now()
+
+    def is_late(node: Object) -> bool:
+        return _is_ours(node) and pending_for(node, backend.now()) > PATIENCE
+
+    while timeout is None or backend.now() - began < timeout:
+        workflow = backend.get(WORKFLOW, target.namespace, name)
+        workflow = with_causes(backend if isinstance(backend, Client) else None, workflow, is_late)
+        if rows := rows_of(workflow, backend.now(), began):
+            return name, rows
+        backend.wait(PAUSE)
+    look = f"argo get -n {target.namespace} {name}"
+    raise Problem(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {look}")
+
+
+def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
+    """Return a drill's rows, or none while it runs. A drill without a verdict has one row, which fails.
+
+    A failed verdict counts at once: the Workflow lasts until the timeout of a pod that cannot start.
+    """
+    namespace, name = (text(workflow, "metadata", key) for key in ("namespace", "name"))
+    ours = sorted(filter(_is_ours, nodes_of(workflow)), key=lambda node: (position(node), text(node, "startedAt")))
+    last, phase = ours[-1] if ours else {}, text(workflow, "status", "phase")
+    rows = parse_rows(output(last, ROWS)) if text(last, "templateName") == VERDICT else []
+    if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
+        return rows
+    if text(last, "message").startswith(CANNOT_START):
+        describe = f"kubectl -n {namespace} describe pod -l workflows.argoproj.io/workflow={name}"
+        return [DrillRow("step pod", "bad", text(last, "message"), describe)]
+    if "is forbidden" in text(last, "message") and text(last, "phase") == "Error":  # Argo would retry for long
+        return [DrillRow("step pod", "bad", text(last, "message"), "capi-rollout doctor")]
+    if not phase and now - began > 2 * PATIENCE:
+        return [DrillRow("drill", "bad", f"no workflow controller has started {name}", "capi-rollout doctor")]
+    if phase not in ("Succeeded", *FAILED):
+        return []
+    why = text(last, "message") or text(workflow, "status", "message") or "no message"
+    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {why}", "capi-rollout doctor")]
+
+
+def _is_ours(node: Object) -> bool:
+    return text(node, "type") == "Pod" and text(node, "templateName") in (DRILL, VERDICT)

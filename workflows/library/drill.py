@@ -1,0 +1,49 @@
+"""Run a drill from Python. Nothing here prints."""
+
+import os
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from guards.drill.rows import DrillRow
+from workflows.drills.workflow import perform
+from workflows.library.runs import connector, limit_of, public_errors, target_of
+from workflows.site import Site
+
+if TYPE_CHECKING:
+    from hera.workflows import WorkflowsService
+
+
+@dataclass(frozen=True)
+class DrillResult:
+    """The result of a drill. In a boolean context it is true only if no item failed."""
+
+    name: str
+    """The name of the Workflow."""
+    rows: tuple[DrillRow, ...]
+    """One row per item, with `item`, `result` (`good`, `bad`, or `unknown` if it was not tried), `seen` and `next`."""
+
+    def __bool__(self) -> bool:
+        return all(row.result != "bad" for row in self.rows)
+
+
+def drill(  # noqa: PLR0913 - the flags of the command
+    site: Site | str | os.PathLike[str],
+    cluster: str | None = None,
+    *,
+    timeout: float | timedelta | None = None,
+    namespace: str | None = None,
+    kubeconfig: str | os.PathLike[str] | None = None,
+    context: str | None = None,
+    service: "WorkflowsService | None" = None,
+) -> DrillResult:
+    """Run a drill, as `capi-rollout drill` does, and return its result. The arguments are those of `submit` and `wait`.
+
+    Raises:
+        RunError: The drill could not be submitted or read, or the timeout expired (exit code 124).
+    """
+    target, limit = target_of(site, cluster, None, namespace), limit_of(timeout)
+    with public_errors(), closing(connector(kubeconfig, context, service)()) as backend:
+        name, rows = perform(backend, target, limit, lambda _: None)
+    return DrillResult(name, tuple(rows))

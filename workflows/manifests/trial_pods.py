@@ -1,0 +1,135 @@
+"""Turn a hook's Argo template into that of its trial: the same pod, in which none of the user's commands runs."""
+
+import ast
+import json
+import re
+from collections.abc import Iterator
+from copy import deepcopy
+
+from guards.shared.trials import Method
+from workflows.manifests.metadata import Manifest
+from workflows.site import Site
+
+_DROPPED = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
+"""A trial is not repeated, takes no lock that a hook may need, and stores nothing that a hook may find."""
+_RUNS_CODE = ("command", "args", "source", "lifecycle", "livenessProbe", "readinessProbe", "startupProbe")
+_PATCHES_CODE = re.compile(r"command|args|lifecycle|Probe|\bimage\b|\{\{")
+_ONLY_IN_A_RUN = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
+"""Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
+_PYTHON = re.compile(r"(.*/)?python[\d.]*( -[BIOsSuE]+)*")
+_INSTALLS = re.compile(r"sys\.path|addsitedir|\bpip\b")
+_CONDITIONAL = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
+
+_VOLUME, _NOTHING = "capi-rollout-trial", "/var/run/capi-rollout-trial/nothing"
+_COPY = f"""\
+import shutil
+loader = next(line.split()[-1] for line in open("/proc/self/maps") if "/ld-" in line)
+shutil.copy(loader, "{_NOTHING}")
+"""
+"""Provides a program that runs in any image, also one without a shell: glibc's loader needs no library."""
+_FIND = """\
+import importlib.machinery, importlib.util, sys
+
+
+def is_found(module):
+    # Only a namespace package is entered: a submodule of any other may be made by its code, which must not run.
+    first, *rest = module.split(".")
+    spec = importlib.util.find_spec(first)
+    for name in rest:
+        if spec is None or spec.origin or not spec.submodule_search_locations:
+            break
+        places = list(importlib.import_module(spec.name).__path__)
+        spec = importlib.machinery.PathFinder.find_spec(spec.name + "." + name, places)
+    return spec is not None
+
+
+missing = ", ".join(module for module in MODULES if not is_found(module))
+if missing:
+    text = "its image has no Python module " + missing
+    print(text, file=sys.stderr)
+    with open("/dev/termination-log", "w") as log:
+        log.write(text)
+    sys.exit(1)
+"""
+
+
+def trial_of(site: Site, hook: Manifest, *, called: bool) -> tuple[Method, Manifest]:
+    """Return how a hook is tried, and the trial's template without a name. It is empty if there is no trial."""
+    method, trial = _trial_of(site, hook, called)
+    return (Method.OPAQUE, {}) if _ONLY_IN_A_RUN.search(json.dumps(trial)) else (method, trial)
+
+
+def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifest]:
+    text = json.dumps({key: value for key, value in hook.items() if key not in _DROPPED})
+    text = re.sub(r"\{\{ *retries *\}\}", "0", text)
+    trial: Manifest = json.loads(text)
+    if called:
+        results = [each for each in hook.get("outputs", {}).get("parameters", []) if each["name"] == "result"]
+        return Method.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
+    if not trial.keys() & {"script", "container", "containerSet"} or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
+        return Method.OPAQUE, {}
+    others = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
+    if (modules := _modules(trial)) is not None:
+        script = {key: value for key, value in trial["script"].items() if key not in _RUNS_CODE}
+        source = f"MODULES = {modules!r}\n{_FIND}"
+        trial["script"] = script | {"command": trial["script"]["command"], "source": source}
+    elif "containerSet" in trial:
+        trial["containerSet"].pop("retryStrategy", None)
+        others += trial["containerSet"]["containers"]
+    else:
+        others.append(trial.get("script") or trial["container"])
+    if others:
+        _do_nothing(site, trial, others)
+    trial.get("script", {}).setdefault("source", "# not run")
+    return Method.STARTED if modules is None else Method.IMPORTS, trial
+
+
+def _do_nothing(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
+    mount = {"name": _VOLUME, "mountPath": _NOTHING.rpartition("/")[0]}
+    for each in containers:
+        for key in (*_RUNS_CODE, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount
+            each.pop(key, None)
+        each["command"] = [_NOTHING, "--version"]
+        each["volumeMounts"] = [*each.get("volumeMounts", []), dict(mount)]
+    provider = {
+        "name": _VOLUME,
+        "image": site.image.reference,
+        "imagePullPolicy": "IfNotPresent",
+        "command": ["python", "-c", _COPY],
+        "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+        "volumeMounts": [mount],
+    }
+    trial["initContainers"] = [provider, *trial.get("initContainers", [])]
+    trial["volumes"] = [*trial.get("volumes", []), {"name": _VOLUME, "emptyDir": {}}]
+
+
+def _modules(template: Manifest) -> list[str] | None:
+    """Return the modules that a Python script needs. None if it is not one, or may get some only when it runs."""
+    script = template.get("script", {})
+    plain = _PYTHON.fullmatch(" ".join(script.get("command", []))) and not script.get("args")
+    if not plain or "initContainers" in template or _INSTALLS.search(script.get("source", "")):
+        return None
+    try:
+        return sorted(set(_imports(ast.parse(script.get("source", "")))))
+    except (SyntaxError, ValueError):
+        return None
+
+
+def _imports(node: ast.AST) -> Iterator[str]:
+    """Yield the imported modules, except those whose absence the code expects."""
+    match node:
+        case ast.Import():
+            yield from (each.name for each in node.names)
+        case ast.ImportFrom(level=0, module=str(module)):
+            yield from (module if each.name == "*" else f"{module}.{each.name}" for each in node.names)
+        case ast.Try() if any(
+            not h.type or re.search("Import|NotFound|Exception", ast.unparse(h.type)) for h in node.handlers
+        ):
+            pass
+        case ast.If() if _CONDITIONAL.search(ast.unparse(node.test)):
+            pass
+        case ast.With() if any(_CONDITIONAL.search(ast.unparse(each)) for each in node.items):
+            pass
+        case _:
+            yield from (module for child in ast.iter_child_nodes(node) for module in _imports(child))

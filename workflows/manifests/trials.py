@@ -1,0 +1,120 @@
+"""The Argo templates that try the hooks and the talosctl sidecar, in a drill and before a run's first permit."""
+
+from collections.abc import Iterator
+
+from hera.workflows.parameter import Parameter
+
+from guards.shared.hooks import CALL, Phase, encode_call
+from guards.shared.trials import (
+    LABEL,
+    PREPARED_BY,
+    ROWS,
+    SIDECAR,
+    TRIALS,
+    TRY,
+    VERDICT,
+    Method,
+    Trial,
+    encode_trials,
+    trial_name,
+)
+from workflows.manifests import storage, talosctl
+from workflows.manifests.expressions import given, inputs, pasted
+from workflows.manifests.hooks import CALLS, ENCODED, step_of
+from workflows.manifests.isolated import isolated
+from workflows.manifests.key_order import names_first
+from workflows.manifests.metadata import DRILLER, RUNNER, Manifest
+from workflows.manifests.pinning import pinned_step
+from workflows.manifests.steps import OWN, RETRY, output, script
+from workflows.manifests.trial_pods import trial_of
+from workflows.site import Site
+from workflows.site.hooks import Hook
+from workflows.site.storage_expansion import StorageHook
+
+LONGEST = 300
+"""The seconds that a trial which does not call its hook may take, unless the hook's timeout is shorter."""
+OF_THE_SIDECAR = encode_call({SIDECAR: {}})
+"""The call of the sidecar's trial. It must precede every step that has the sidecar, whose pod would never end."""
+
+
+def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifest]:
+    """Return the template `trials` and all that it calls. `built` are the templates of the hooks to try."""
+    tried = list(_of_hooks(site, {each["name"]: each for each in built}, drill))
+    account = DRILLER if drill else RUNNER
+    trials, pods = [trial for trial, _, _ in tried], [template for _, _, template in tried if template]
+    called = [t.name for t in trials if t.method is Method.CALLED and t.name.startswith(Phase.BEFORE_MACHINE.template)]
+    tasks = [_task(trial, hook, template, called) for trial, hook, template in tried if template]
+    if reference := talosctl.image(site):
+        trials.append(sidecar := Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST))
+        pods.append(_named(sidecar, _of_the_sidecar(site, reference, account)))
+        tasks.append({"name": SIDECAR, "template": sidecar.template, "when": pasted(f"'{SIDECAR}' in {CALLS}")})
+    call = {"parameters": [{"name": CALL}]}
+    passed = {"arguments": {"parameters": [{"name": CALL, "value": given(CALL)[CALL]}]}}
+    steps = [{"name": VERDICT, "template": VERDICT, **passed}]
+    if tasks:
+        steps.append({"name": TRY, "template": TRY, **passed, "continueOn": {"failed": True, "error": True}})
+        pods.insert(0, {"name": TRY, "inputs": call, "dag": {"failFast": False, "tasks": tasks}})
+    both = {"name": TRIALS, "inputs": call, "failFast": False, "steps": [steps]}
+    return [names_first(each) for each in (both, pinned_step(_verdict(site, trials, drill), account), *pods)]
+
+
+def _of_hooks(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[tuple[Trial, Hook, Manifest]]:
+    listed = [(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if built]
+    for phase, hook in listed:
+        real = built[phase.template_of(hook.name)]
+        template: Manifest
+        if hook.template_ref:
+            method, template = Method.REFERENCE, {}
+        elif isinstance(hook, StorageHook):
+            method, template = Method.STORAGE, storage.trial(site, phase, hook, ENCODED)
+        else:
+            method, template = trial_of(site, real, called=drill and hook.drill)
+        seconds = hook.seconds if method is Method.CALLED else min(hook.seconds, LONGEST)
+        title = f"{phase} {hook.name}" if method is Method.STORAGE else f"{phase} hook {hook.name}"
+        trial = Trial(trial_name(phase, hook.name), title, method, seconds)
+        yield trial, hook, template and _named(trial, template)
+
+
+def _named(trial: Trial, template: Manifest) -> Manifest:
+    """Return the template with its name, label and timeout. With a retry strategy, Argo would not apply that."""
+    metadata = template.get("metadata", {})
+    return template | {
+        "name": trial.template,
+        "metadata": metadata | {"labels": metadata.get("labels", {}) | {LABEL: trial.name}},
+        "timeout": f"{trial.seconds}s",
+        "activeDeadlineSeconds": trial.seconds,
+    }
+
+
+def _task(trial: Trial, hook: Hook, template: Manifest, before: list[str]) -> Manifest:
+    """Return a trial's task. An `afterMachine` hook that is called gets the result of one of those in `before`."""
+    if not (before and trial.method is Method.CALLED and trial.name.startswith(Phase.AFTER_MACHINE.template)):
+        return step_of(hook, template, trial.name)
+    own, prepared = f"{CALLS}['{trial.name}']", ""
+    for name in before:
+        task = f"tasks['{name}']"
+        result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
+        prepared += f"{task}.status == 'Succeeded' && {own}?.{PREPARED_BY} == '{name}' ? ({result}) : "
+    values = f"sprig.set({own} ?? sprig.dict(), 'prepared', {prepared}'')"
+    ended = (" || ".join(f"{name}.{end}" for end in ("Succeeded", "Failed", "Errored", "Skipped")) for name in before)
+    return step_of(hook, template, trial.name, values) | {"depends": " && ".join(f"({each})" for each in ended)}
+
+
+@isolated
+def _of_the_sidecar(site: Site, reference: str, account: str) -> Manifest:
+    step = _manifest(script(site, VERDICT, []))
+    step["script"] |= {"command": ["python"], "source": "pass"}
+    pins = {"serviceAccountName": account, "automountServiceAccountToken": True, "daemon": False}
+    return talosctl.with_sidecar({key: step[key] for key in ("script", "volumes")}, reference) | pins
+
+
+@isolated
+def _verdict(site: Site, trials: list[Trial], drill: bool) -> Manifest:
+    fixed = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")} | OWN
+    fixed |= {"trials": encode_trials(trials), "drill": str(drill).lower()}
+    given = [*inputs(CALL), *(Parameter(name=name, value=value) for name, value in fixed.items())]
+    return _manifest(script(site, VERDICT, given, outputs=[output(ROWS, "[]")], retry_strategy=RETRY))
+
+
+def _manifest(step: object) -> Manifest:
+    return step._build_template().model_dump(mode="json", by_alias=True, exclude_none=True)  # type: ignore[attr-defined,no-any-return]
