@@ -13,7 +13,7 @@ from guards.parameters import ASKED
 from tests.cli.conftest import ROOT, Run
 from tests.cli.fakeapi import FakeApi
 
-COMMANDS = ("init", "connect", "export", "submit", "plan", "rehearse", "verify", "doctor", "gate")
+COMMANDS = ("init", "connect", "export", "submit", "plan", "rehearse", "verify", "doctor", "drill", "gate")
 
 
 @pytest.mark.parametrize("command", [(), *((name,) for name in COMMANDS)])

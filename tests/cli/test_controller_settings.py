@@ -192,7 +192,7 @@ def test_doctor_fails_if_argo_workflow_defaults_add_an_exit_handler_to_a_templat
     run: Run, cluster: Installation, folder: Path
 ) -> None:
     configure(cluster, defaults(onExit="notify"))
-    del cluster.the("WorkflowTemplate", "capi-rollout")["spec"]["onExit"]
+    del cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")["spec"]["onExit"]
     assert [result for result, _ in check(run, cluster, folder, "argo-defaults")] == ["bad"]
 
 

@@ -79,11 +79,11 @@ def fewer_rights(cluster: Installation) -> None:
 
 
 def another_release(cluster: Installation) -> None:
-    cluster.the("WorkflowTemplate", "capi-rollout")["spec"]["arguments"]["parameters"].pop()
+    cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")["spec"]["arguments"]["parameters"].pop()
 
 
 def edited(cluster: Installation) -> None:
-    cluster.the("WorkflowTemplate", "capi-rollout")["spec"]["priority"] = 7
+    cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")["spec"]["priority"] = 7
 
 
 def no_such_image(cluster: Installation) -> None:
@@ -92,7 +92,7 @@ def no_such_image(cluster: Installation) -> None:
 
 
 def own_image(cluster: Installation) -> None:
-    for each in cluster.the("WorkflowTemplate", "capi-rollout")["spec"]["templates"]:
+    for each in cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")["spec"]["templates"]:
         each.get("script", {})["image"] = "quay.io/me/guards:1"
 
 
@@ -187,7 +187,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
     ),
     "no template": (
         "template",
-        lambda cluster: cluster.remove("WorkflowTemplate", "capi-rollout"),
+        lambda cluster: cluster.remove("WorkflowTemplate", "capi-rollout-orchestrator"),
         "WorkflowTemplate argo/capi-rollout-orchestrator",
         "kubectl apply -k overlay/management/argo-workflows",
     ),

@@ -58,7 +58,7 @@ def disabled(cluster: Installation) -> None:
 
 
 def watching_template(cluster: Installation) -> None:
-    cluster.the("WorkflowTemplate", "capi-rollout")["spec"]["templates"].clear()
+    cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")["spec"]["templates"].clear()
 
 
 def old_policy(cluster: Installation) -> None:

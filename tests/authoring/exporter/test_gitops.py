@@ -85,7 +85,8 @@ def test_overlay_builds_after_the_user_makes_the_manual_edits_that_export_lists(
     exported = export(site, gitops, check=True)
     built = subprocess.run([kustomize, "build", gitops / MANAGEMENT / "argo-workflows"], capture_output=True, text=True)
 
-    assert (exported.changes, exported.todos, exported.notes) == ((), (), ())
+    assert (exported.changes, exported.todos) == ((), ())
+    assert ["capi-rollout-drill-workflowtemplate.yaml" in note for note in exported.notes] == [True]  # it is optional
     assert [document["kind"] for document in yaml.safe_load_all(built.stdout)] == ["Namespace", "WorkflowTemplate"]
 
 

@@ -45,7 +45,7 @@ def operations(site: Site) -> set[str]:
 
 
 def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
-    roles = ("capi-rollout-runner", "capi-rollout-event-source", "capi-rollout-backstop")
+    roles = ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-event-source", "capi-rollout-backstop")
     assert provider_grants(site(backstop=True, **KUBEADM)) == {role: {"kubeadmcontrolplanes"} for role in roles}
 
 

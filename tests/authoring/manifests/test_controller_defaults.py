@@ -116,7 +116,7 @@ def test_configured_argo_instance_id_is_set_on_every_manifest_that_starts_a_run(
     own = [each for each in documents if each.get("kind") in ("WorkflowTemplate", "CronWorkflow")]
     (sensor,) = (each for each in documents if each.get("kind") == "Sensor")
     triggered = [each["template"]["k8s"]["source"]["resource"] for each in sensor["spec"]["triggers"]]
-    assert [each["metadata"]["labels"][LABEL] for each in (*own, *triggered)] == ["platform"] * 5
+    assert [each["metadata"]["labels"][LABEL] for each in (*own, *triggered)] == ["platform"] * 6
     (resync,) = (each for each in own if each["spec"].get("entrypoint") == "backstop")
     assert {"name": "instanceId", "value": "platform"} in resync["spec"]["templates"][0]["inputs"]["parameters"]
 

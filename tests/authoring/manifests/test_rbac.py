@@ -9,11 +9,13 @@ import pytest
 from guards.kube.access import (
     BACKSTOP_RULES,
     BACKSTOP_RUN_RULES,
+    DRILL_RULES,
     EVENT_SOURCE_RULES,
     RUN_RULES,
     SENSOR_RULES,
     Rule,
     cluster_rules,
+    read_only,
 )
 from workflows.site import Site
 
@@ -23,6 +25,7 @@ HOMELAB, LAB = ("capi-rollout-homelab",), ("capi-rollout-lab",)
 LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
 """The names of the two Leases that runs use for the example cluster in enforce mode."""
 
+READS_PERMITS = Rule("capi-rollout.github.io", ("rolloutpermits",), ("get",))
 Access = set[tuple[str, str, str, str]]
 """A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
 
@@ -63,6 +66,8 @@ def test_example_config_grants_exactly_the_permissions_that_each_component_decla
         ("capi-rollout-runner", "default"): table(*cluster_rules(METAL, LEASES, permits=HOMELAB)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
+        ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
+        ("capi-rollout-drill", "default"): table(*read_only(cluster_rules(METAL, ())), READS_PERMITS),
     }
 
 
@@ -79,6 +84,9 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-event-source", "lab"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
+        ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
+        ("capi-rollout-drill", "default"): table(*read_only(cluster_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "lab"): table(*read_only(cluster_rules(DEV, ()))),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
         ("capi-rollout-backstop", "default"): table(*BACKSTOP_RULES),
         ("capi-rollout-backstop", "lab"): table(*BACKSTOP_RULES),

@@ -32,8 +32,8 @@ def pinned(request: pytest.FixtureRequest, site: Site, tmp_path: Path) -> tuple[
 def images(kustomize: str, root: Path) -> list[str]:
     done = subprocess.run([kustomize, "build", str(root / PATH.parent)], capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
-    (template,) = yaml.safe_load_all(done.stdout)
-    return [part["script"]["image"] for part in template["spec"]["templates"] if "script" in part]
+    parts = (part for template in yaml.safe_load_all(done.stdout) for part in template["spec"]["templates"])
+    return [part["script"]["image"] for part in parts if "script" in part]
 
 
 def test_exactly_one_file_pins_the_image_and_renovate_reads_it(pinned: tuple[Site, Path]) -> None:
@@ -73,7 +73,7 @@ def test_every_step_uses_the_new_image_after_renovate_updates_the_pin(
     (dependency,) = found(str(PATH), text)
     (root / PATH).write_text(bumped(text, dependency, "0.2.0", NEW))
 
-    assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 6
+    assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 8
 
 
 def test_renovate_skips_a_kustomize_image_entry_with_separate_tag_and_digest_fields() -> None:

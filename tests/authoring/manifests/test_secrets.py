@@ -61,7 +61,7 @@ def test_kubectl_kustomize_silently_omits_a_secret_that_ksops_would_decrypt(
     done = repository.run(tool("kubectl"), "kustomize", "--enable-alpha-plugins", str(repository.overlay))
 
     assert (done.returncode, done.stderr) == (0, "")
-    assert [document["kind"] for document in yaml.safe_load_all(done.stdout)] == ["WorkflowTemplate"]
+    assert [document["kind"] for document in yaml.safe_load_all(done.stdout)] == ["WorkflowTemplate"] * 2
 
 
 def test_committed_example_overlay_has_no_secret_files(site: Site) -> None:

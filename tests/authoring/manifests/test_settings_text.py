@@ -93,13 +93,15 @@ default/c1:
 
 
 @pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
-def test_changing_the_soak_time_changes_one_line_of_the_exported_manifests(clusters: list[dict[str, Any]]) -> None:
+def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clusters: list[dict[str, Any]]) -> None:
     before, after = ("".join(rendered(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
-    changed = list(difflib.unified_diff(before.splitlines(), after.splitlines(), n=0))[3:]
+    changed = [line for line in difflib.unified_diff(before.splitlines(), after.splitlines(), n=0) if line[0] != "@"][
+        2:
+    ]
     assert [(line[0], line.split()[1], line.split()[-1]) for line in changed] == [
         ("-", "soak:", '"10m"'),
         ("+", "soak:", '"25m"'),
-    ]
+    ] * 2
 
 
 @pytest.mark.parametrize("separate", [False, True])

@@ -30,7 +30,7 @@ def sidecars(manifest: dict[str, Any]) -> dict[str, Any]:
 
 def test_the_steps_that_evaluate_preconditions_get_the_sidecar(site: Site) -> None:
     found = sidecars(template.build(changed(site, approval={"beforeWorkers": True})))
-    assert set(found) == {"preflight", "control-plane", "workers", "wait"}
+    assert set(found) == {"preflight", "control-plane", "workers", "wait", "python"}  # the last is its trial
     assert {each["image"] for each in found.values()} == {f"{IMAGE['name']}:v1.12.6@{IMAGE['digest']}"}
 
 

@@ -44,7 +44,7 @@ METHODS = {
     **dict.fromkeys(("box", "shell", "group"), Method.STARTED),
     **dict.fromkeys(("patched", "resource", "status"), Method.OPAQUE),
 }
-EVERY = [MINE, DRAIN, *({"name": name, "python": f"mine.py:{name}"} for name in list(METHODS)[2:])]
+EVERY = [MINE, DRAIN | {"inputs": []}, *({"name": name, "python": f"mine.py:{name}"} for name in list(METHODS)[2:])]
 
 
 def site_with(folder: Path, given: Any, code: str = KINDS, **more: Any) -> Site:
