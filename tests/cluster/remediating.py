@@ -32,7 +32,8 @@ def install(management: Management, folder: Path) -> None:
     for binding in (each for each in rights if each["kind"] == "RoleBinding"):
         binding["metadata"]["name"] += "-remediating"  # or a later install would unbind our ServiceAccount
     management.apply(yaml.safe_dump_all(rights))
-    template: Object = yaml.safe_load(management.built(overlay / "argo-workflows"))
+    built = yaml.safe_load_all(management.built(overlay / "argo-workflows"))
+    template: Object = next(each for each in built if "synchronization" in each["spec"])  # not the drill's
     template["metadata"]["name"] = TEMPLATE
     management.apply(json.dumps(template))
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": SECRET, "namespace": "argo"}}

@@ -47,7 +47,8 @@ def test_image_override_reaches_every_container_and_argo_accepts_the_template(
     overlay, other = tmp_path / "overlay/management/argo-workflows", "other.example.org/guards:v1"
     subprocess.run([tool("kustomize"), "edit", "set", "image", f"{site.image.name}={other}"], cwd=overlay, check=True)
     subprocess.run([tool("kustomize"), "build", "-o", tmp_path / "built.yaml", overlay], check=True)
-    (template,) = yaml.safe_load_all((tmp_path / "built.yaml").read_text())
+    built = yaml.safe_load_all((tmp_path / "built.yaml").read_text())
+    (template,) = (each for each in built if "synchronization" in each["spec"])  # not the drill's
     steps = [each for each in template["spec"]["templates"] if "-storage-" in each["name"]]
     assert [image for each in steps for image in images_in(each)] == [other] * 6
     subprocess.run([tool("argo"), "lint", "--offline", "--strict", tmp_path / "built.yaml"], check=True)
