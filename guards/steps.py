@@ -119,8 +119,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         if result.decision is Decision.CONVERGED:
             awaited = next((each.reason for each in heartbeats_to_succeed(poll)), None)
         if not awaited:
-            if parameters.enforce:
-                environment.journal.outputs({CALL: trial_call(poll.snapshot, parameters, drill=False)})
+            call = trial_call(poll.snapshot, parameters, drill=False) if parameters.enforce else ""
+            environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
             return _with_live_gate(environment, poll, result)
         if why := cannot_judge(poll):
             return Result(Exit.TIMED_OUT, why, Decision.REFUSED)

@@ -16,7 +16,7 @@ _RUNS_CODE = ("command", "args", "source", "lifecycle", "livenessProbe", "readin
 _PATCHES_CODE = re.compile(r"command|args|lifecycle|Probe|\bimage\b|\{\{")
 _ONLY_IN_A_RUN = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
 """Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
-_PYTHON = re.compile(r"(.*/)?python[\d.]*( -[BIOsSuE]+)*")
+_PYTHON = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
 _INSTALLS = re.compile(r"sys\.path|addsitedir|\bpip\b")
 _CONDITIONAL = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
 
