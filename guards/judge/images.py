@@ -22,7 +22,7 @@ _ENDINGS = {
 def os_image(successor: Successor) -> Iterator[Finding]:
     """The images that the infrastructure template names exist."""
     template = successor.infrastructure
-    found = list(os_images(template, successor.version.text())) if template else []
+    found = list(os_images(template, successor.version.text(), live=successor.means.live)) if template else []
     yield from _looked_up(successor, found)
     # Sidero boots a ServerClass's Environment, whose status a run reads. Elsewhere Talos may bring only an installer.
     has_none = successor.uses_talos and successor.infrastructure_kind not in (

@@ -32,13 +32,14 @@ class Needed:
     """False if the machine may work without it."""
 
 
-def os_images(template: Part, version: str) -> Iterator[Needed]:
+def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
     """Yield the images that the template gives an address for: any URL in a field such as `image.url`."""
     if template.kind == "TinkerbellMachineTemplate":
         yield from _tinkerbell(template, version)
         return
     for field, node in _texts(template.spec):
-        if "image" in field.lower() and _ADDRESS.search(field) and "://" in node.value and "${" not in node.value:
+        is_final = live or "${" not in node.value
+        if "image" in field.lower() and _ADDRESS.search(field) and "://" in node.value and is_final:
             if not field.endswith("checksum"):
                 yield Needed("OS image", template, node, at_url(node.value))
             elif "live-iso" not in (template.spec.text("image", key) for key in ("diskFormat", "format")):

@@ -84,6 +84,8 @@ class Means:
     """Whether an unknown Talos bootstrap provider counts as the tested one. A run must not fail on that alone."""
     unfinished: bool = False
     """Whether the objects may still contain placeholders or encrypted values, as files in git do."""
+    live: bool = False
+    """Whether the objects have been applied, so that nothing replaces a placeholder any more."""
     kept: dict[Any, Any] = field(default_factory=dict)
     """A cache for slow results. It outlives a Successor, so a key must include all that the result depends on."""
 

@@ -79,7 +79,7 @@ def _needed(successor: Successor) -> dict[str, Needed]:
         if is_off or (path[0] == "cluster" and not successor.is_control_plane):
             continue
         if reference := settings.get("image"):
-            if "${" not in reference:  # something has yet to fill it in
+            if successor.means.live or "${" not in reference:  # something has yet to fill it in
                 image = in_registry(reference, mirrors, private)
                 own = rendering.documents.get((kind, "")) if kind else None
                 node = (own and own.at(*below, "image")) or rendering.main.nearest(*path, "image")[0]

@@ -24,7 +24,7 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
                 opened.append(stack.enter_context(session(program)))
             return opened[0]
 
-        successor = successor_of(context, pool, Means(talosctl=talosctl, kept=context.kept))
+        successor = successor_of(context, pool, Means(talosctl=talosctl, live=True, kept=context.kept))
         if successor.uses_talos and successor.talos is None:
             named = machine_template(context.object_of(pool)).bootstrap
             text = f"{named.kind} {named.name}: it does not exist; create it, or correct the reference in git"

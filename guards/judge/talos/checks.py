@@ -53,7 +53,8 @@ def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[Findin
         (("generateType",), (*MACHINE_TYPES, "none"), "is not controlplane, worker or none"),
         (("hostname", "source"), _HOSTNAME_SOURCES, "is not MachineName or InfrastructureName"),
     ):
-        if (node := config.spec.at(*path)) and node.text() not in allowed and not PLACEHOLDER.search(node.text()):
+        node = config.spec.at(*path)
+        if node and node.text() not in allowed and (successor.means.live or not PLACEHOLDER.search(node.text())):
             yield report(Level.ERROR, config, node, f"{'.'.join(path)} {text}, {ending}")
     if not is_generated(config) and not config.spec.text(DATA):
         level = Level.ERROR if config.certain else Level.WARNING
