@@ -173,6 +173,8 @@ class Hook(Part):
             raise ValueError("drill cannot apply to a templateRef, which a drill never starts; remove the key")
         if self.drill and any(key.lower().replace("-", "_") == DRY_RUN for key in self.with_):
             raise ValueError(f"drill provides {DRY_RUN}; remove it from `with`")
+        if self.drill and self.container and any(each.name == "ROLLOUT_DRY_RUN" for each in self.container.env):
+            raise ValueError("drill provides ROLLOUT_DRY_RUN; remove it from env")
         return self
 
     @property

@@ -47,3 +47,9 @@ def test_key_and_parameter_must_agree(signature: str, more: Any, cause: str, tmp
 def test_template_ref_cannot_opt_in(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match="never starts"):
         by_name(written(tmp_path, {BEFORE: [DRAIN | {"drill": True}]}))
+
+
+def test_container_that_opts_in_cannot_override_the_variable(tmp_path: Path) -> None:
+    container = {"image": "curl:8", "env": [{"name": "ROLLOUT_DRY_RUN", "value": "false"}]}
+    with pytest.raises(SiteError, match="remove it from env"):
+        by_name(written(tmp_path, {BEFORE: [NOTIFY | {"drill": True, "container": container}]}))
