@@ -119,13 +119,13 @@ def test_missing_right_is_not_checked_and_holds_nothing(kind: str, word: str, tm
     assert (status, word in text) == (Status.SKIPPED, True)
 
 
-@pytest.mark.parametrize(("kind", "lists"), [("MetalMachine", ["servers", "serverclasses"]), ("DevMachine", [])])
-def test_talosctl_precondition_adds_only_these_rights(kind: str, lists: list[str]) -> None:
+@pytest.mark.parametrize("kind", ["MetalMachine", "DevMachine"])
+def test_talosctl_precondition_grants_no_right_to_the_servers_and_their_passwords(kind: str) -> None:
     without = site(kind, hosts=False)
     document = without.model_dump(by_alias=True, exclude_unset=True)
     document["preconditions"]["talosctl"] = {"tag": "v1.12.6"}
     enabled = Site.model_validate(document)
-    assert granted(enabled) - granted(without) == {("", "deployments", "get"), *(("", each, "list") for each in lists)}
+    assert granted(enabled) - granted(without) == {("", "deployments", "get")}
     assert [each.names for each in rules(enabled)[CLUSTER_WIDE] if each.group == "apps"] == [
         ("cabpt-controller-manager",)
     ]

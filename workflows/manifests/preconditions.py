@@ -41,14 +41,11 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
     if site.preconditions.hosts:
         yield from _hosts(cluster)
-    on_sidero = any(each.machines == "MetalMachine" for each in cluster.infrastructure)
-    if site.preconditions.images and on_sidero:
+    if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
     if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:
         # A Role could not be applied where the provider's namespace has another name.
         yield CLUSTER_WIDE, Rule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), ("get",), (TALOS_PROVIDER_NAME,))
-        if on_sidero:
-            yield CLUSTER_WIDE, Rule(SIDERO, ("servers", "serverclasses"), _LIST)
 
 
 def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
@@ -68,6 +65,7 @@ def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield (namespace, RBAC rule) for each permission that the `hosts` precondition needs to list bare-metal hosts.
 
     For Sidero, the permissions are cluster-wide, because MetalMachines of every namespace compete for the same Servers.
+    Servers can hold BMC passwords, so no other precondition grants that right; they use it if it is there.
     For Metal3, only BareMetalHosts are added, because the runner's own Role already covers Metal3Machines.
     """
     kinds = {(each.group, each.machines) for each in cluster.infrastructure}

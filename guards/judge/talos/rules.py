@@ -40,7 +40,7 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
     unseen = ["ServerClass"] * (successor.server_class is None and not is_pinned)
     unseen += ["Servers"] * (successor.servers is None)
     if unseen:
-        text = f"the Talos patches of Sidero's {' and '.join(unseen)}; `plan` and runs read them, given the rights"
+        text = f"the Talos patches of Sidero's {' and '.join(unseen)}; a run reads them if preconditions.hosts is on"
         yield Finding(Level.NOT_CHECKED, config, config.spec, text)
 
 
