@@ -1,15 +1,17 @@
 """Translation of `talosctl` errors into messages that are safe to show. The originals quote patch values, which can be
 secrets.
 
-Only the constant texts of this module, a line number and the path of an unknown key are ever returned.
+Only the constant texts of this module, a line number, the path of an unknown key, and plain words that occur in no
+value of a patch are ever returned.
 """
 
 import json
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import yaml
+from yaml.constructor import SafeConstructor
 
 FAILED_TEST = "a JSON6902 test operation fails"
 _UNKNOWN_KEYS = re.compile(r"([^\n]*)unknown keys found during decoding:\n(.*)", re.DOTALL)
@@ -64,17 +66,63 @@ _CAUSES = {
 """Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
 WITHHELD = "a setting is invalid"
 _LINE = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
+_QUOTED = re.compile(r"""(?<!\w)("(?:[^"\\]|\\.)*"?|`[^`]*`?|'[^']*'?)""")
+_PLAIN = re.compile(r"[(.]?[A-Za-z]{1,40}(?:[-./][A-Za-z]{1,40})*[):,.]{0,2}")
+_WORD = re.compile(r"[a-z]+")
+_NO_ERROR = re.compile(r"^\s*$|^WARNING: | occurred:$")
+_MOST_WORDS = 30
 
 
-def cause(message: str, knows: Callable[[str], bool]) -> str:
+def cause(message: str, knows: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
     """Return why talosctl rejected a configuration, without quoting any value from its error `message`.
 
-    `knows` returns whether talosctl recognizes every key of a given document.
+    `knows` returns whether talosctl recognizes every key of a given document. Without the `patches` that it was given,
+    none of its words are shown.
     """
     if unknown := _UNKNOWN_KEYS.match(message):
         return f"unknown key {_first_unknown(unknown[1], unknown[2], knows)}".rstrip()
-    found = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), WITHHELD)
+    found = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
+    found = found or f"{WITHHELD}{_masked(message, patches) if patches else ''}"
     return f"{found} in line {line[1]}" if (line := _LINE.search(message)) else found
+
+
+def _masked(message: str, patches: Sequence[str]) -> str:
+    """Return the first error in parentheses, with `*` for whatever is quoted, is not a plain word, or is in a value."""
+    try:
+        documents = [each for text in patches for each in yaml.compose_all(text, yaml.SafeLoader)]
+        private = " ".join(each for document in documents for each in _private(document, set())).lower()
+    except (yaml.YAMLError, RecursionError):
+        return ""
+    words = set(_WORD.findall(private))
+    long = [each for each in words if len(each) > 3]
+
+    def is_private(word: str) -> bool:  # talosctl may cut a value short, or join it to a word of its own
+        return word in words or (len(word) > 3 and (word in private or any(each in word for each in long)))
+
+    first = next((line for line in message.splitlines() if not _NO_ERROR.search(line)), "")
+    tokens = _QUOTED.sub("*", first[:2000]).strip("\t* ").split()[:_MOST_WORDS]
+    shown = [
+        each if _PLAIN.fullmatch(each) and not any(map(is_private, _WORD.findall(each.lower()))) else "*"
+        for each in tokens
+    ]
+    return f" ({re.sub(r'[*]( [*])+', '*', ' '.join(shown))})" if set(shown) - {"*"} else ""
+
+
+def _private(node: yaml.Node, seen: set[int]) -> Iterator[str]:
+    """Yield the values, and the keys that may be a part of one."""
+    if isinstance(node, yaml.ScalarNode):
+        yield node.value
+        if node.tag.endswith(":binary"):
+            yield SafeConstructor().construct_yaml_binary(node).decode(errors="replace")
+    elif id(node) not in seen:  # an alias
+        seen.add(id(node))
+        for each in node.value:
+            key, value = each if isinstance(node, yaml.MappingNode) else (None, each)
+            if key and (
+                value.tag.endswith(":null") or not (isinstance(key.value, str) and _FIELD.fullmatch(key.value))
+            ):
+                yield from _private(key, seen)
+            yield from _private(value, seen)
 
 
 def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:

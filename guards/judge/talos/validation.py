@@ -103,7 +103,8 @@ def _cached(successor: Successor, base: Base, texts: Sequence[str]) -> _Verdict:
 def _asked(talosctl: Talosctl, base: Base, texts: Sequence[str]) -> _Verdict:
     if (rejection := talosctl.rejection_of(base, texts)) is None:
         return _Verdict(talosctl.version)
-    return _Verdict(talosctl.version, rejection.patch, cause(rejection.message, talosctl.knows), rejection.may_be_newer)
+    why = cause(rejection.message, talosctl.knows, [base.data, *texts])
+    return _Verdict(talosctl.version, rejection.patch, why, rejection.may_be_newer)
 
 
 def _finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> Finding:
@@ -125,7 +126,7 @@ def _finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: 
     elif verdict.cause.startswith(WITHHELD) or "wrong type" in verdict.cause:
         kind = "controlplane" if successor.is_control_plane else "worker"
         text += (
-            f". talosctl's message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
+            f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
             f"config test https://test:6443 --talos-version {label(rendering.contract or own)} -t {kind} -o test.yaml "
             "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
         )
