@@ -38,6 +38,11 @@ class Finding:
     def waiver(self) -> str:
         return self.name or self.of.name
 
+    @property
+    def identity(self) -> object:
+        """What is equal for two findings that say the same about the same value."""
+        return id(self.of), self.at.place, self.text
+
 
 @dataclass(frozen=True, slots=True)
 class Rule:

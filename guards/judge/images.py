@@ -29,7 +29,7 @@ def os_image(successor: Successor) -> Iterator[Finding]:
         "Metal3MachineTemplate",
         "MetalMachineTemplate",
     )
-    if not (found or has_none or successor.server_class):
+    if not (found or has_none or successor.environment_name):
         text = f"{template or successor.infrastructure_kind} names no image or ServerClass that can be checked"
         yield _not_checked(successor, text)
 
@@ -52,6 +52,10 @@ def installer_image(successor: Successor) -> Iterator[Finding]:
         return
     if installer := installer_of(successor):
         yield from _looked_up(successor, [installer])
+    elif successor.talos.spec.entries("imageFactory"):
+        yield _not_checked(
+            successor, "the installer of imageFactory, which only the provider resolves, for a new Machine"
+        )
     else:
         yield _not_checked(successor, "no Talos patch names an installer image")
 
@@ -62,19 +66,25 @@ def kubernetes_image(successor: Successor) -> Iterator[Finding]:
 
 
 def _of_kubeadm(successor: Successor) -> Iterator[Needed]:
-    """Yield the API server's image if a KubeadmControlPlane names its registry. The OS image may contain it too."""
+    """Yield the images whose registry a KubeadmControlPlane names. The OS image may contain them too."""
     config, version = successor.bootstrap, successor.version.text()
-    node = config.spec.at("clusterConfiguration", "imageRepository") if config else None
-    if config and node and node.text() and successor.is_control_plane and minor(version) and "${" not in node.text():
-        image = in_registry(f"{node.text()}/kube-apiserver:{version.replace('+', '_')}", {}, ())
-        yield Needed("kube-apiserver image", config, node, image, named=False, certain=False)
+    if not (config and successor.is_control_plane and (cluster := config.spec.at("clusterConfiguration"))):
+        return
+    registry, etcd = cluster.at("imageRepository"), ("etcd", "local")
+    for name, node, tag in (
+        ("kube-apiserver", registry, version.replace("+", "_") if minor(version) else ""),
+        ("etcd", cluster.at(*etcd, "imageRepository") or registry, cluster.text(*etcd, "imageTag")),
+    ):
+        if node and node.text() and tag and "${" not in node.text() + tag:
+            image = in_registry(f"{node.text()}/{name}:{tag}", {}, ())
+            yield Needed(f"{name} image", config, node, image, named=name == "etcd", certain=False)
 
 
 def _looked_up(successor: Successor, images: Iterable[Needed]) -> Iterator[Finding]:
     for each in images:
         known = [source for source in each.image.sources if isinstance(source, Problem)]
         if look_up := successor.means.look_up:
-            problem = look_up(each.image if each.named else replace(each.image, implied=True))
+            problem = look_up(each.image if each.must_answer else replace(each.image, implied=True))
         elif known and len(known) == len(each.image.sources) and combined(known).status is Status.FAILED:
             problem = combined(known)
         else:

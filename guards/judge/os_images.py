@@ -10,6 +10,8 @@ from guards.judge.successor import Part
 from guards.shared.located import Node
 
 _ADDRESS = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
+_OF_A_DISK = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
+"""KubeVirt's disks, and the image of a Docker machine, which may have been loaded without a registry."""
 _NAMES_AN_IMAGE = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
 _VERSION = re.compile(
     r"(?<![\d.])(?:v1[-_](\d\d?)(?:[-_](\d\d?))?|1[-_](\d\d)[-_](\d\d?)|1\.(\d\d?)(?:\.(\d\d?))?)(?!\d)"
@@ -27,9 +29,11 @@ class Needed:
     at: Node
     image: Image
     named: bool = True
-    """False if it follows from the Kubernetes version. The step pods need not be able to reach such an image."""
+    """False if it follows from the Kubernetes version."""
     certain: bool = True
     """False if the machine may work without it."""
+    must_answer: bool = False
+    """Whether the step pods have to reach it. Any other image holds a run only if it is reported missing."""
 
 
 def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
@@ -37,15 +41,21 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
     if template.kind == "TinkerbellMachineTemplate":
         yield from _tinkerbell(template, version)
         return
+    is_metal3 = template.kind == "Metal3MachineTemplate"
     for field, node in _texts(template.spec):
         is_final = live or "${" not in node.value
         if "image" in field.lower() and _ADDRESS.search(field) and "://" in node.value and is_final:
             if not field.endswith("checksum"):
-                yield Needed("OS image", template, node, at_url(node.value))
+                yield Needed("OS image", template, node, at_url(node.value), must_answer=is_metal3)
             elif "live-iso" not in (template.spec.text("image", key) for key in ("diskFormat", "format")):
                 url = template.spec.text("image", "url")
                 lists = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
-                yield Needed("checksum file", template, node, replace(at_url(node.value), lists=lists))
+                checksums = replace(at_url(node.value), lists=lists)
+                yield Needed("checksum file", template, node, checksums, must_answer=is_metal3)
+        elif is_final and node.value and _OF_A_DISK.search(field):
+            address = node.value.replace("docker://", "oci://", 1)
+            image = at_url(address if "://" in address else f"oci://{address}")
+            yield Needed("OS image", template, node, image, certain=not field.endswith("customImage"))
 
 
 def _tinkerbell(template: Part, version: str) -> Iterator[Needed]:

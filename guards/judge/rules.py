@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from guards.judge import images, talos_versions, versions
 from guards.judge.findings import Finding, Rule
+from guards.judge.servers import on_each_server
 from guards.judge.successor import Successor
 from guards.judge.talos import rules as talos
 
@@ -16,15 +17,16 @@ RULES: tuple[Rule, ...] = (
     *OF_THE_GATE,
     Rule(versions.version_format, "version-skew"),
     Rule(versions.image_of_another_version, "version-skew"),
-    Rule(versions.pinned_component, "talos-config", "talos-version"),
+    Rule(on_each_server(versions.pinned_component), "talos-config", "talos-version"),
     Rule(talos_versions.talos_version_format, "talos-config", "talos-version"),
-    Rule(talos_versions.kubernetes_too_old, "talos-config", "talos-version"),
-    Rule(talos_versions.kubernetes_too_new, "talos-config", "talos-version"),
-    Rule(talos_versions.talos_older_than_its_configuration, "talos-config", "talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_old), "talos-config", "talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_new), "talos-config", "talos-version"),
+    Rule(on_each_server(talos_versions.talos_older_than_its_configuration), "talos-config", "talos-version"),
+    Rule(talos_versions.installer_beside_the_factory, "talos-config", "talos-version"),
     *talos.RULES,
     Rule(images.os_image, "missing-image"),
-    Rule(images.installer_image, "missing-image"),
-    Rule(images.kubernetes_image, "missing-image"),
+    Rule(on_each_server(images.installer_image), "missing-image"),
+    Rule(on_each_server(images.kubernetes_image), "missing-image"),
 )
 
 

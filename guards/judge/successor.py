@@ -1,6 +1,6 @@
 """The input of the rules: what a command knows about the machine that a pool would create next."""
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -19,6 +19,8 @@ T = TypeVar("T")
 
 NOWHERE = Place("", 0)
 """The location of a value that was not read from a file."""
+SERVER_KEYS = ("configPatches", "strategicPatches", "environmentRef")
+"""The keys of a Sidero Server's spec that shape its machine. Others can hold the BMC password."""
 BLANK_POOL = Pool(
     kind="",
     name="",
@@ -108,6 +110,10 @@ class Successor:
     server_class: Part | None = None
     servers: tuple[Part, ...] | None = None
     """The Sidero Servers that the pool may be given."""
+    server: Part | None = None
+    """One of `servers`, while a rule is applied to it (servers.py)."""
+    environments: Mapping[str, Part] = field(default_factory=dict)
+    """The Sidero Environments that are at hand, by name."""
     network: Node | None = None
     """The Cluster's `spec.clusterNetwork`."""
     provider: str = ""
@@ -133,6 +139,12 @@ class Successor:
     def talos(self) -> Part | None:
         """The TalosConfig, if the pool has one and it is at hand."""
         return self.bootstrap if self.uses_talos else None
+
+    @property
+    def environment_name(self) -> str:
+        """The Sidero Environment that the machine boots first. Empty if that is unknown."""
+        names = (each.spec.text("environmentRef", "name") for each in (self.server, self.server_class) if each)
+        return next(filter(None, names), "default" if self.server_class or self.servers else "")
 
     def once(self, derive: Callable[["Successor"], T]) -> T:
         """Return `derive(self)`, computed once for all rules."""

@@ -84,7 +84,9 @@ def _needed(successor: Successor) -> dict[str, Needed]:
                 own = rendering.documents.get((kind, "")) if kind else None
                 node = (own and own.at(*below, "image")) or rendering.main.nearest(*path, "image")[0]
                 patch = rendering.author(node)
-                found[name] = Needed(f"{name} image", patch.of if patch else config, node, image)
+                found[name] = Needed(
+                    f"{name} image", patch.of if patch else config, node, image, must_answer=name == _INSTALLER
+                )
         elif registry and has_defaults:
             image = in_registry(f"{registry}/{name}:{version}", mirrors, private)
             at = successor.version

@@ -2,11 +2,14 @@
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from guards.core.preconditions.images import public
 from guards.judge.findings import Finding, Level
 from guards.judge.os_images import versions_in_names
 from guards.judge.successor import Part, Successor
+from guards.judge.talos.rendering import is_generated
+from guards.judge.talos.reporting import is_metal
 from guards.judge.talos_images import installer_of, kubernetes_images, tag_of
 from guards.judge.versions import FIRST_KUBERNETES, version_name
 from guards.shared.located import Node
@@ -37,10 +40,10 @@ _NEW_DOCUMENTS = ((1, 12), (1, 14))
 Source: talos/pkg/machinery/config/contract.go.
 """
 _CONTRACT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
-_WRITES_A_DISK_IMAGE = re.compile(
-    "(Metal3|HetznerBareMetal|HCloud|Tinkerbell|AWS|Azure|GCP|OpenStack|VSphere|Kubevirt|Proxmox|Nutanix)MachineTemplate"
-)
-"""The providers whose machines usually boot an installed Talos, and then never run the installer."""
+_OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
+"""Talos' own installers and their mirrors. Any other image may have versions of its own."""
+_BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
+"""The version in the URL of an initrd. The first group matches the addresses of Talos' releases and Image Factory."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,8 +65,10 @@ def talos_version_format(successor: Successor) -> Iterator[Finding]:
 
 
 def kubernetes_too_old(successor: Successor) -> Iterator[Finding]:
-    """Kubernetes is not older than Talos supports. A machine runs at least the Talos of `talosVersion`."""
+    """Kubernetes is not older than Talos supports. A machine should run at least the Talos of `talosVersion`."""
     running, contract = _running(successor), _of_contract(successor)
+    if running and contract and running.version < contract.version:
+        contract = replace(contract, certain=False)
     for what, of, at, version in _components(successor):
         for talos in sorted(filter(None, (running, contract)), key=lambda each: not each.certain):
             # A Talos that is newer than the table has at least its last minimum.
@@ -89,15 +94,27 @@ def kubernetes_too_new(successor: Successor) -> Iterator[Finding]:
 
 
 def talos_older_than_its_configuration(successor: Successor) -> Iterator[Finding]:
-    """The machine's Talos is not older than `talosVersion`."""
-    running, contract, node = _running(successor), _of_contract(successor), _contract(successor)
-    if successor.talos and node and running and contract and running.version < contract.version:
-        breaks = running.certain and any(running.version < each <= contract.version for each in _NEW_DOCUMENTS)
-        text = (
-            f"{contract.source} is newer than {running.source}, which {'cannot' if breaks else 'may not'} read the "
-            "generated configuration; upgrade Talos, or lower talosVersion, in git"
-        )
-        yield _finding(successor, _Talos(running.version, "", breaks), successor.talos, node, text)
+    """No Talos that reads the configuration is older than the one that it is generated for."""
+    config, contract, provider = successor.talos, _of_contract(successor), successor.provider_talos
+    if config is None or not is_generated(config):
+        return
+    if provider and (provider < contract.version if contract else _contract(successor) is None):
+        contract = _Talos(provider, f"the bootstrap provider's Talos {_label(provider)}", certain=True)
+    for talos in dict.fromkeys(filter(None, (_running(successor), _booted(successor)))):
+        if contract and talos.version < contract.version:
+            breaks = talos.certain and any(talos.version < each <= contract.version for each in _NEW_DOCUMENTS)
+            text = (
+                f"{contract.source} is newer than {talos.source}, which {'cannot' if breaks else 'may not'} read the "
+                "generated configuration; upgrade Talos, or lower talosVersion, in git"
+            )
+            yield _finding(successor, replace(talos, certain=breaks), config, _contract(successor) or config.spec, text)
+
+
+def installer_beside_the_factory(successor: Successor) -> Iterator[Finding]:
+    """No patch names an installer beside `imageFactory`. The machine would start, but maybe without its extensions."""
+    if successor.talos and successor.talos.spec.entries("imageFactory") and (installer := installer_of(successor)):
+        text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
+        yield Finding(Level.WARNING, installer.of, installer.at, text)
 
 
 def _finding(successor: Successor, talos: _Talos, of: Part, at: Node, text: str) -> Finding:
@@ -131,24 +148,32 @@ def _running(successor: Successor) -> _Talos | None:
     """Return the Talos version that the installer or the OS image is named after."""
     if (config := successor.talos) is None:
         return None
-    installs = not _WRITES_A_DISK_IMAGE.fullmatch(successor.infrastructure_kind)
-    if config.spec.at("imageFactory") and (contract := _of_contract(successor)):
+    # The machines of other providers usually boot an installed Talos, and then never run the installer.
+    installs, installer = is_metal(successor) or not successor.infrastructure_kind, installer_of(successor)
+    if config.spec.entries("imageFactory") and (contract := _of_contract(successor)):
         source = f"the installer that imageFactory builds for {contract.source}"
-        return _Talos(contract.version, source, certain=config.certain)
+        return _Talos(contract.version, source, certain=config.certain and installer is None)
     template = successor.infrastructure
     for field, _, found in versions_in_names(template) if template and not installs else ():
         if named := [(each[0], each[1]) for each in found if min(SUPPORTED) <= each < FIRST_KUBERNETES]:
             return _Talos(named[0], f"Talos {_label(named[0])}, after which {field} of {template} is named", False)
-    if (installer := installer_of(successor)) and re.match(r"v1\.\d+\.\d", tag := tag_of(installer.image)):
-        is_official = "installer" in installer.image.label  # any other image may have versions of its own
-        version = minor(tag)
-        assert version
-        return _Talos(
-            version,
-            f"the installer of Talos {tag}{_line(installer.at)}",
-            installs and is_official and installer.of.certain,
-        )
-    return None
+    if installer is None:
+        return _booted(successor)  # it installs its own version
+    if not (re.match(r"v1\.\d+\.\d", tag := tag_of(installer.image)) and (version := minor(tag))):
+        return None
+    certain = installs and installer.of.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
+    return _Talos(version, f"the installer of Talos {tag}{_line(installer.at)}", certain)
+
+
+def _booted(successor: Successor) -> _Talos | None:
+    """Return the Talos of Sidero's Environment, which reads the configuration before any installer runs."""
+    environment = successor.environments.get(successor.environment_name)
+    found = _BOOT_FILE.search(public(environment.spec.text("initrd", "url"))) if environment else None
+    if not (found and (version := minor(found[2]))):
+        return None
+    # A Server that is not at hand may name another Environment.
+    is_sure = successor.server.certain if successor.server else any(each.certain for each in successor.servers or ())
+    return _Talos(version, f"Talos {_label(version)} of {environment}", certain=is_sure and bool(found[1]))
 
 
 def _line(node: Node) -> str:

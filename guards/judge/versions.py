@@ -12,8 +12,9 @@ from guards.judge.successor import BLANK_POOL, Successor
 from guards.judge.talos_images import kubernetes_images, tag_of
 from guards.talos.versions import minor
 
-_VERSION = re.compile(r"v\d{1,9}\.\d{1,9}\.\d{1,9}([-+][-+.\w]*)?", re.ASCII)
-_TOLERATED = re.compile(r"v\d{1,9}\.\d{1,9}", re.ASCII)
+_VERSION = re.compile(r"v?(0|[1-9]\d{0,8})(\.(0|[1-9]\d{0,8})){2}([-+][-+.\w]*)?", re.ASCII)
+"""The webhooks of Cluster API and of the control-plane providers add a missing `v`."""
+_TOLERATED = re.compile(r"v?\d{1,9}\.\d{1,9}", re.ASCII)
 FIRST_KUBERNETES = (1, 20)
 """In an image's name, a lower number is not taken for a Kubernetes version: it may be that of Talos."""
 

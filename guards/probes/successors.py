@@ -67,17 +67,21 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
     config = context.bootstrap_of(pool) if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE else None
     bootstrap = config and Part(*owner, written(config[1], NOWHERE))
     named, infrastructure, server_class = context.infrastructure_of(pool), None, None
-    has_rights = bool(means.talosctl) or Probe.HOSTS in parse_probes(context.parameters.preconditions)
+    enabled = parse_probes(context.parameters.preconditions)
+    has_rights = bool(means.talosctl) or Probe.HOSTS in enabled  # `plan` has talosctl, and the user's rights
     servers = None
     with suppress(_Unread):
         infrastructure = _part(named.kind, named.name, _readable(lambda: context.template(named)), *_TEMPLATE)
         name = infrastructure.spec.text("serverClassRef", "name") if infrastructure else ""
         is_pinned = bool(infrastructure and infrastructure.spec.at("serverRef"))  # then Sidero ignores the class
-        if infrastructure and (name or is_pinned) and has_rights and kind == "TalosConfig" and not means.look_up:
+        if infrastructure and (name or is_pinned) and has_rights and kind == "TalosConfig":
             servers = talos_inputs.servers(context, pool, infrastructure)
-        if name and not is_pinned and (has_rights or means.look_up):  # only some probes come with that right
+        if (
+            name and not is_pinned and (has_rights or means.look_up or Probe.IMAGES in enabled)
+        ):  # only some probes come with that right
             classes = _readable(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
             server_class = _part("ServerClass", name, classes.get(name), "spec")
+    boots = bool(servers or server_class) and Probe.IMAGES in enabled
     return Successor(
         own,
         pool.scope is Scope.CONTROL_PLANE,
@@ -88,6 +92,7 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
         infrastructure,
         server_class,
         servers,
+        environments=context.once(talos_inputs.environments) if boots else {},
         network=_network(context) if means.talosctl and kind == "TalosConfig" else None,
         provider_talos=context.once(talos_inputs.provider_talos) if means.talosctl and kind == "TalosConfig" else None,
         provider=context.parameters.control_plane_provider,

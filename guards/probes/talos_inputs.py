@@ -1,13 +1,12 @@
-"""Read what shapes a Talos configuration from outside the Cluster's namespace: Sidero's Servers, and the bootstrap
-provider. Each function returns None if the caller may not read its objects, which is then reported as not checked.
+"""Read what shapes a Talos configuration from outside the Cluster's namespace: Sidero's Servers and Environments,
+and the bootstrap provider. Each function returns nothing if the caller may not read its objects.
 """
 
 from collections.abc import Iterator
 
 from guards.core.model import Pool
-from guards.judge.successor import NOWHERE, Part
+from guards.judge.successor import NOWHERE, SERVER_KEYS, Part
 from guards.judge.talos.releases import built_on
-from guards.judge.talos.rendering import PATCH_LISTS
 from guards.kube.access import INFRASTRUCTURE, SIDERO, TALOS_PROVIDER, TALOS_PROVIDER_NAME, TALOS_PROVIDER_NAMESPACE
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import flag, is_deleting, items, mapping, text, texts
@@ -47,8 +46,20 @@ def _servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
         names += texts(of_class, "status", "serversAvailable")
     for name, item in ((name, known[name]) for name in names if name in known):
         if pinned or (flag(item, "spec", "accepted") and not (flag(item, "spec", "cordoned") or is_deleting(item))):
-            patches = {key: value for key, value in mapping(item, "spec").items() if key in PATCH_LISTS}
-            yield Part("Server", name, written(patches, NOWHERE))  # the rest can hold the BMC password
+            spec = {key: value for key, value in mapping(item, "spec").items() if key in SERVER_KEYS}
+            yield Part("Server", name, written(spec, NOWHERE))
+
+
+def environments(context: Context) -> dict[str, Part]:
+    """Return the Environments without their kernel arguments, which can hold a token."""
+    try:
+        found = context.listed(context.cluster.discovered(SIDERO, "Environment"), "")
+    except Unauthenticated:
+        raise
+    except (Forbidden, NotServed):
+        return {}
+    urls = {name: text(item, "spec", "initrd", "url") for name, item in found.items()}
+    return {name: Part("Environment", name, written({"initrd": {"url": url}}, NOWHERE)) for name, url in urls.items()}
 
 
 def provider_talos(context: Context) -> Minor | None:

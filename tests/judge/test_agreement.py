@@ -22,21 +22,30 @@ from guards.kube.errors import NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import images
-from guards.probes.context import Tools
+from guards.probes import successors as in_runs
+from guards.probes.context import Context, Tools
 from guards.probes.prober import Prober
+from guards.probes.talos_config import talos_config
 from guards.shared.preconditions import parse_probes
 from guards.talos.talosctl import SWITCH
 from tests.core.builders import old, parameters, pool, snapshot
 from tests.judge.commits import BEFORE, COMMITS, Commit, varied
-from tests.preconditions.workers import Stored
+from tests.preconditions.test_images import environment
+from tests.preconditions.workers import Stored, stored
+from tests.talos.samples import DISK
 from tests.verify.trees import committed, report, written
-from workflows.exporter import export
+from workflows.exporter import export, patch_checks
 from workflows.exporter.patch_checks import check_patches
 from workflows.manifests import cluster as manifests
 from workflows.plan.files import read
 from workflows.site import Site, SiteError
+from workflows.verify.rules import successors as in_verify
 
 IDS = {name for each in rules.RULES for name in (each.precondition, each.in_verify)} - {""}
+FEEDERS = {"export": patch_checks, "verify": in_verify, "run": in_runs}
+"""The modules that call the list. `plan` uses that of `verify` for files, and that of the run for a cluster."""
+NOT_FROM_THE_LIST = {"export": {"talos_version_format", "downgrade"}, "run": {each.name for each in rules.OF_THE_GATE}}
+"""What a command rejects by other means: the config file's schema, the workers' skew, or the gate."""
 TALOSCTL = """#!/bin/sh
 [ "$1" = version ] && echo v1.12.6
 for each; do
@@ -89,7 +98,9 @@ def objects_of(commit: Commit, *, applied: bool = True) -> list[Object]:
     for item, scope in ((cp, Scope.CONTROL_PLANE), (workers, Scope.WORKERS)):
         item["metadata"] |= {"uid": pool(scope).uid, "generation": 1}
     templates = (("old", {}), ("new", commit.template))
+    provider = other("apps", "Deployment", "cabpt", {"template": {"spec": PROVIDER}})
     return [
+        *[provider] * (commit.rule == "too_new_for_the_provider"),
         *(cp, workers, config, other("cluster.x-k8s.io", "Cluster", "homelab", {})),
         *(
             other(INFRASTRUCTURE, f"{commit.kind}Template", name, {"template": {"spec": spec}})
@@ -130,10 +141,8 @@ def run_rejects(commit: Commit, talosctl: Path, enabled: str = "talosctl,images"
     machines = [replace(old(f"{prefix}-{number}"), version=BEFORE) for prefix in ("cp", "w") for number in (1, 2, 3)]
     machines = [each if each.scope == scope else replace(each, outdated=()) for each in machines]
     state = replace(snapshot(*machines), pools=tuple(pools))
-    provider = {"kind": "Deployment", "metadata": {"name": "cabpt"}, "spec": {"template": {"spec": PROVIDER}}}
-    objects = objects_of(commit) + [provider] * (commit.rule == "too_new_for_the_provider")
     given = parameters(enforce="true", preconditions=enabled, waive=waive)
-    prober = Prober(Live(objects), given, parse_probes(enabled), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
+    prober = Prober(Live(objects_of(commit)), given, parse_probes(enabled), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
     poll = Poll(prober.with_results(state), RunState(started_at=state.taken_at), given)
     return [each.text for each in reasons_not_to_start(poll)]
 
@@ -173,29 +182,62 @@ def test_the_commits_cover_every_rule() -> None:
     assert {each.rule for each in COMMITS} - {""} == {each.name for each in rules.RULES}
 
 
+def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple[str, str]]) -> list[str]:
+    """Return the commands whose verdict is not the expected one, or that do not apply the commit's rule."""
+    committed(written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit, applied=False))}))
+    written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit))})
+    commands: dict[str, Callable[[], bool | None]] = {
+        "export": lambda: export_rejects(commit),
+        "verify": lambda: any(each.rule in IDS and each.level == "error" for each in report(folder).findings),
+        "plan": lambda: any(
+            each.rule in IDS and each.level == "error" for each in read(str(folder), "HEAD").objections
+        ),
+        "run": lambda: bool(run_rejects(commit, talosctl)),
+    }
+    wrong = []
+    for name, rejects in commands.items():
+        fired.clear()
+        if (verdict := rejects()) is None:
+            continue
+        sees = bool(commit.rule) and name in commit.seen_by
+        # A warning changes no verdict, and another rule may reject the commit too.
+        must_fire = sees and commit.rule not in NOT_FROM_THE_LIST.get(name, ())
+        is_dropped = must_fire and (commit.rule, commit.level) not in fired
+        if verdict != (sees and commit.level == "error") or is_dropped:
+            wrong.append(name)
+    return wrong
+
+
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.thorough)])
 def test_no_command_accepts_what_another_rejects(
     seed: int, tmp_path: Path, talosctl: Path, fired: set[tuple[str, str]]
 ) -> None:
-    random, wrong = Random(seed), []
-    for number, commit in enumerate(varied(each, random) for each in COMMITS):
-        folder = tmp_path / str(number)
-        committed(written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit, applied=False))}))
-        written(folder, {"all.yaml": yaml.safe_dump_all(objects_of(commit))})
-        fired.clear()
-        rejects = {
-            "export": export_rejects(commit),
-            "verify": any(each.rule in IDS and each.level == "error" for each in report(folder).findings),
-            "plan": any(each.rule in IDS and each.level == "error" for each in read(str(folder), "HEAD").objections),
-            "run": bool(run_rejects(commit, talosctl)),
-        }
-        is_error = bool(commit.rule) and commit.level == "error"
-        differs = [
-            name for name, verdict in rejects.items() if verdict not in (None, is_error and name in commit.seen_by)
-        ]
-        if differs or (commit.rule and (commit.rule, commit.level) not in fired):
-            wrong.append((commit.rule, commit.on_control_plane, differs, sorted(fired)))
-    assert wrong == []
+    random = Random(seed)
+    commits = (varied(each, random) for each in COMMITS)
+    found = (
+        (each, disagreements(each, tmp_path / str(number), talosctl, fired)) for number, each in enumerate(commits)
+    )
+    assert [(each.rule, each.on_control_plane, wrong) for each, wrong in found if wrong] == []
+
+
+@pytest.mark.parametrize("command", FEEDERS)
+@pytest.mark.parametrize("rule", ["kubernetes_too_new", "pinned_component"], ids=["an error", "a warning"])
+def test_the_commits_expose_a_command_that_drops_a_rule(
+    command: str,
+    rule: str,
+    tmp_path: Path,
+    talosctl: Path,
+    fired: set[tuple[str, str]],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def without(successor: Any, chosen: Any = rules.RULES) -> Any:
+        return spy(successor, [each for each in chosen if each.name != rule])
+
+    spy = FEEDERS[command].judge
+    monkeypatch.setattr(FEEDERS[command], "judge", without)
+    commits = [varied(each, Random(0)) for each in COMMITS if each.rule == rule]
+    found = (disagreements(each, tmp_path / str(number), talosctl, fired) for number, each in enumerate(commits))
+    assert any(command in each for each in found)
 
 
 @pytest.mark.parametrize(
@@ -229,9 +271,38 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
 def test_config_files_of_the_recorded_releases_are_not_refused(
     release: Path, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    def air_gapped(image: Image, _deadline: float) -> Problem | None:
+        return None if "installer" in image.label else Problem(Status.UNKNOWN, "no response in time")
+
+    monkeypatch.setattr(images, "look_up", air_gapped)
     monkeypatch.setenv(SWITCH, tool("talosctl"))
     recorded = json.loads(release.read_text())
     for name in recorded.keys() & {"rollout.yaml", "enforced.yaml"}:
         folder = written(tmp_path / name, {"rollout.yaml": recorded[name]})
         export(folder / "rollout.yaml", folder)
         assert [each for each in report(folder).findings if each.rule in IDS and each.level == "error"] == []
+        assert held_in_a_run(folder, Path(tool("talosctl"))) == []
+
+
+def held_in_a_run(folder: Path, talosctl: Path) -> list[str]:
+    """Return what a run's probes have against the exported pools, on a Sidero rack whose class names the disk."""
+    files = (each for each in folder.glob("overlay/management/homelab/**/*.yaml") if each.stem != "kustomization")
+    objects = [each for file in files for each in yaml.safe_load_all(file.read_text()) if each]
+    pools, machine = [], {"template": {"spec": {"serverClassRef": {"name": "any"}}}}
+    for item in (each for each in list(objects) if each["kind"] in ("TalosControlPlane", "MachineDeployment")):
+        name, scope = item["metadata"]["name"], Scope.WORKERS if "clusterName" in item["spec"] else Scope.CONTROL_PLANE
+        version = item["spec"].get("version") or item["spec"]["template"]["spec"]["version"]
+        item["metadata"] |= {"uid": name, "generation": 1}
+        pools.append(replace(pool(scope, version=version), name=name, uid=name, generation=1, provider="talos"))
+        objects.append(stored("MetalMachineTemplate", name, spec=machine))
+    objects += [
+        stored("Cluster", "homelab", spec={}),
+        stored("ServerClass", "any", spec={"strategicPatches": [DISK]}, status={"serversAvailable": ["a"]}),
+        stored("Server", "a", spec={"accepted": True}),
+        environment("default"),
+    ]
+    given = parameters(enforce="true", preconditions="talosctl,images")
+    context = Context(Live(objects), given, snapshot(old("w-1")), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
+    assert len(pools) > 1
+    found = [each for own in pools for probe in (talos_config, images.images) for each in probe(context, own)]
+    return [each.text for each in found if each.status is not Status.SKIPPED or each.is_warning]

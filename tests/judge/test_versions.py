@@ -28,7 +28,8 @@ def test_talos_version_must_be_a_version(version: object, level: str) -> None:
         ("${VERSION}", "", ""),
         ("v1.36", "error", "warning"),
         ("v1.36,1", "error", "error"),
-        ("1.36.1", "error", "error"),
+        ("1.36.1", "", ""),
+        ("v1.36.01", "error", "error"),
         ("v1.36.1.2", "error", "error"),
         ("v1.36.x", "error", "error"),
     ],
@@ -134,3 +135,29 @@ def test_kubeadm_workers_may_stay_behind_until_they_are_replaced() -> None:
         workers = successor("v1.34.0", control_plane=False, rolls=rolls)
         workers = replace(workers, control_plane=successor("v1.35.1"))
         assert len(found(workers, "worker_skew")) == expected
+
+
+@pytest.mark.parametrize(
+    ("rule", "machine"),
+    [
+        ("kubernetes_too_old", successor("v1.30.1", talos(installer("v1.12.6"), contract="v1.13"))),
+        ("kubernetes_too_new", successor(config=talos(installer("v1.9.5")), template=("AnyMachineTemplate", {}))),
+        ("kubernetes_too_new", successor(config=talos(installer("v1.2.0", "example.org/my-installer")))),
+        (
+            "installer_beside_the_factory",
+            successor(config=talos(installer("v1.9.5"), imageFactory={"bootloader": "grub"})),
+        ),
+    ],
+)
+def test_a_machine_that_may_be_healthy_gets_only_a_warning(rule: str, machine: Any) -> None:
+    assert levels(machine, rule) == "warning"
+
+
+@pytest.mark.parametrize(
+    ("contract", "provider", "level"), [("v1.12", (1, 11), ""), ("", (1, 13), "error"), ("", None, "")]
+)
+def test_the_provider_limits_and_defaults_what_the_installer_must_read(
+    contract: str, provider: Any, level: str
+) -> None:
+    machine = successor(config=talos(installer("v1.11.5"), contract=contract), provider_talos=provider)
+    assert levels(machine, "talos_older_than_its_configuration") == level

@@ -45,7 +45,7 @@ class Image:
     lists: str = ""
     """For a checksum file, the name of the file whose checksum it must have."""
     implied: bool = False
-    """Whether nothing names the image, so that the step pods need not be able to reach its registry."""
+    """Whether the step pods need not be able to reach it."""
 
     @property
     def name(self) -> str:

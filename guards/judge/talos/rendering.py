@@ -90,7 +90,7 @@ class Rendering:
 
 
 def rendered(successor: Successor) -> Rendering:
-    """Return the configuration before the patches of any Server."""
+    """Return the configuration, without the patches of any Server but `successor.server`."""
     return successor.once(_rendered)
 
 
@@ -105,7 +105,9 @@ def _rendered(successor: Successor) -> Rendering:
     found = Rendering(contract, _generated(contract))
     if config:
         found = found.with_patches(_of_the_provider(successor, config, contract))
-    return found.with_patches(_listed(successor, successor.server_class)) if successor.server_class else found
+    for part in filter(None, (successor.server_class, successor.server)):
+        found = found.with_patches(_listed(successor, part))
+    return found
 
 
 def _on_servers(successor: Successor) -> list[Rendering]:

@@ -60,20 +60,16 @@ def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
     @wraps(check)
     def rule(successor: Successor) -> Iterator[Finding]:
         base, servers = rendered(successor), on_servers(successor)
-        common = {_identity(each): each for each in check(successor, base)}
+        common = {each.identity: each for each in check(successor, base)}
         found = {} if any(each.server and each.server.certain for each in servers) else dict(common)
         for rendering in servers:
             assert rendering.server
             for each in check(successor, rendering) if rendering.steps[len(base.steps) :] else common.values():
                 own = each
-                if each.of is not rendering.server and _identity(each) not in common:
+                if each.of is not rendering.server and each.identity not in common:
                     text = f"with its patches, {each.of}: {each.text}"
                     own = report(each.level, rendering.server, rendering.server.spec, text)
-                found.setdefault(_identity(own), own)
+                found.setdefault(own.identity, own)
         return iter(found.values())
 
     return rule
-
-
-def _identity(found: Finding) -> object:
-    return id(found.of), found.at.place, found.text

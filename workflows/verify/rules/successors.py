@@ -186,10 +186,12 @@ class _Reader:
         server_class, servers = self._server_class(applier, found.infrastructure), []
         if found.infrastructure and found.infrastructure_kind == "MetalMachineTemplate":
             servers = list(talos_inputs.servers(self.tree, applier, found.infrastructure, server_class))
+        booted = talos_inputs.environments(self.tree, applier) if server_class or servers else []
         return replace(
             found,
             server_class=server_class,
             servers=tuple(self._part(each, _at(each, "spec"), certain=sure) for each, sure in servers) or None,
+            environments={each.name: self._part(each, _at(each, "spec")) for each in booted},
             provider_talos=talos_inputs.provider_talos(self.tree, applier),
             network=_at(cluster, "spec", "clusterNetwork") if cluster else None,
         )

@@ -24,6 +24,10 @@ def servers(tree: Tree, applier: Applier, template: Part, of_class: Part | None)
             yield from () if is_out else [(server, bool(wanted) and all(map(server.label, wanted)) and not has_more)]
 
 
+def environments(tree: Tree, applier: Applier) -> list[Object]:
+    return _of_kind(tree, applier, SIDERO, "Environment")
+
+
 def provider_talos(tree: Tree, applier: Applier) -> Minor | None:
     """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
     found = _of_kind(tree, applier, "apps", "Deployment")
