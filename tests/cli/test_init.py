@@ -290,3 +290,10 @@ def test_init_writes_no_config_file_if_the_user_may_not_create_the_crd(
     cluster.replies[CRDS] = status(403, "forbidden")
     assert init("--install-crd").exit_code == Exit.FORBIDDEN
     assert not (folder / "rollout.yaml").exists()
+
+
+@pytest.mark.parametrize("provider", ["talos", "kubeadm"])
+def test_init_lets_runs_apply_the_rules_for_templates_and_images(run: Run, folder: Path, provider: str) -> None:
+    assert run(*FLAGS, "--site", "new.yaml", "--provider", provider).exit_code == 0
+    enabled = load(folder / "new.yaml").preconditions
+    assert (enabled.references, enabled.images) == (True, True)

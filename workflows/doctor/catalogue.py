@@ -76,7 +76,7 @@ CHECKS = (
     Check("cluster-api", "Cluster API 1.11 or newer", _DEPLOYMENTS, programs.cluster_api),
     Check(
         "talos-providers",
-        "with Talos: the providers serve the API version of controlPlaneProvider",
+        "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs",
         f"kubectl api-resources --api-group {CONTROL_PLANE}",
         providers.talos,
     ),

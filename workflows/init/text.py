@@ -36,7 +36,7 @@ preconditions:               # verified before each permit: docs/checks.md#preco
   localVolumes: true         # no machine has a node-local volume that `storage` does not cover; needs `connect`
 {hosts}\
 {talosctl}\
-  # images: true             # the installer or OS image exists; the pods must reach it
+  images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image
   # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
 
@@ -81,7 +81,7 @@ def _talosctl(clusters: Sequence[Cluster]) -> str:
     if not releases:
         return ""
     setting = f"talosctl: {{tag: {talosctl.tag(releases)}}}"
-    return f"  {setting:<26} # the Talos configuration is valid; keep the tag at your newest Talos version\n"
+    return f"  {setting:<26} # the Talos configuration is valid; `capi-rollout doctor` checks the tag\n"
 
 
 def _cluster(cluster: Cluster) -> str:

@@ -43,7 +43,9 @@ class Preconditions(ClusterPreconditions):
     Secrets that the run may read. Enabling this grants runs `list` on the templates.
     """
     talosctl: TalosctlImage | None = None
-    """Validate the Talos configuration with the talosctl of this image. Use your newest Talos version as the tag."""
+    """Validate the Talos configuration with the talosctl of this image. Use your newest Talos version as the tag, or
+    that of the bootstrap provider if it is older.
+    """
     hosts: bool = False
     """For Sidero Metal and Metal3: verify that the bare-metal host of a removed machine can be reused for its
     replacement. Enabling this grants runs `list` on the hosts, through a ClusterRole for Sidero.

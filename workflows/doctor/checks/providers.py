@@ -4,6 +4,8 @@ import json
 import re
 from collections.abc import Iterator
 
+from guards.judge.talos import releases
+from guards.judge.talos.releases import PROVIDER_IMAGE
 from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
@@ -13,8 +15,9 @@ from guards.kube.errors import NotServed
 from guards.kube.fields import annotation, describe, label, text
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL, CONTROL_PLANE_LABEL, policy_name
+from guards.talos.versions import minor
 from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import version_of
+from workflows.doctor.checks.programs import running, version_of
 from workflows.doctor.controllers import container_of, option
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE, POLICY, SERVICE_ACCOUNT
@@ -22,6 +25,7 @@ from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.site import Cluster
 
 EXPORT = "in rollout.yaml, then capi-rollout export"
+_DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 
 def clusters(facts: Facts) -> Iterator[Row]:
@@ -80,6 +84,20 @@ def talos(facts: Facts) -> Iterator[Row]:
         yield good(", ".join(f"{kind} {facts.version(kind)}" for kind in adapter.kinds))
     if not used:
         yield good("not needed: no cluster uses them")
+    elif image := facts.site.preconditions.talosctl:
+        yield _talosctl(facts, image.tag)
+
+
+def _talosctl(facts: Facts, tag: str) -> Row:
+    """Check that talosctl accepts no key that the bootstrap provider, which parses the patches, does not know."""
+    images = (text(container_of(each, PROVIDER_IMAGE) or {}, "image") for each in running(facts, PROVIDER_IMAGE))
+    provider, own = min(filter(None, map(releases.built_on, images)), default=None), minor(tag)
+    if provider is None or own is None:
+        which = f"talosctl {tag}" if provider else "the bootstrap provider's image"
+        return unknown(f"the Talos version of {which} is unknown, so they are not compared", _DEPLOYMENTS)
+    seen = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.label(provider)}"
+    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.label(provider)} release {EXPORT}"
+    return unknown(f"{seen}, and may refuse a patch that talosctl accepts", fix) if own > provider else good(seen)
 
 
 def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
