@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from guards.core.rollout.rules.strategy import strategy_of
+from guards.judge.successor import BLANK_POOL
 from tests.plan.test_files import errors, newer, why
 from tests.plan.test_removals import AUTOSCALED, NONE, Manifests, commit, compare, control_plane, deleted, outputs
 from tests.verify import test_topology as topology
@@ -15,7 +16,6 @@ from tests.verify.trees import CLUSTER, application, committed, flux, report, wr
 from workflows.plan.document import of_files
 from workflows.plan.files import read
 from workflows.plan.screen import headline
-from workflows.verify.rules.pools import BLANK_POOL
 
 pytestmark = pytest.mark.thorough
 

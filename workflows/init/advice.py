@@ -7,6 +7,7 @@ from dataclasses import replace
 from textwrap import indent
 
 from guards.core.rollout.rules.strategy import strategy_of
+from guards.judge.successor import BLANK_POOL
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.rows import deployment_strategy_path, strategy
@@ -17,7 +18,6 @@ from guards.parameters import Role, Scope
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.doctor.checks.providers import account_of, provider_rows
 from workflows.doctor.rows import Mark
-from workflows.verify.rules.pools import BLANK_POOL
 from workflows.yamls import plain as yamls
 
 TOPOLOGY_OWNED = "topology.cluster.x-k8s.io/owned"
