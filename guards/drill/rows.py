@@ -53,7 +53,7 @@ def lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
         first = seen.pop(0) if seen and len(row.item) <= names else ""
         yield f"{SIGNS[row.result]} {printable(row.item, 200):<{names}}  {first}".rstrip(), row.result
         yield from ((margin + line, row.result) for line in seen)
-        if command := printable(row.next, 1_500):
+        if command := row.next and f"next: {printable(row.next, 1_500)}":
             yield margin[: max(4, width - len(command))] + command, ""
 
 

@@ -6,6 +6,7 @@ from typing import Any
 
 from guards.kube.access import WORKFLOW
 from guards.parameters import ASKED
+from guards.shared.naming import DRILL_TEMPLATE
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.signals.management import Management
 from tests.status.world import Person, node, run
@@ -37,6 +38,8 @@ class Cluster(Management):
         super().__init__(simulation, threading.RLock(), lambda text: text)
 
     def _answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
+        if path.endswith(f"/workflowtemplates/{DRILL_TEMPLATE}"):
+            return 200, TEMPLATE | {"metadata": TEMPLATE["metadata"] | {"name": DRILL_TEMPLATE}}
         if "/workflowtemplates/" in path:
             return self.template
         if secret := self.secrets.get(path.partition("/secrets/")[2]):

@@ -177,6 +177,6 @@ def test_table_ends_a_row_with_its_command_and_prints_no_control_character() -> 
     found = [line for line, _ in lines(rows)]
     assert (found[:2], found[-1], "\x1b" in found[2]) == (
         ["✔ cluster  read", "✖ check a  one"],
-        " " * 11 + "fix it",
+        " " * 11 + "next: fix it",
         False,
     )
