@@ -12,6 +12,8 @@ from guards.shared.located import Node
 _ADDRESS = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
 _OF_A_DISK = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
 """KubeVirt's disks, and the image of a Docker machine, which may have been loaded without a registry."""
+NOT_A_REFERENCE_YET = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
+"""In a file, a container image that a template engine, a secret store or Kustomize may yet fill in."""
 _NAMES_AN_IMAGE = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
 _VERSION = re.compile(
     r"(?<![\d.])(?:v1[-_](\d\d?)(?:[-_](\d\d?))?|1[-_](\d\d)[-_](\d\d?)|1\.(\d\d?)(?:\.(\d\d?))?)(?!\d)"
@@ -52,7 +54,7 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
                 lists = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
                 checksums = replace(at_url(node.value), lists=lists)
                 yield Needed("checksum file", template, node, checksums, must_answer=is_metal3)
-        elif is_final and node.value and _OF_A_DISK.search(field):
+        elif node.value and _OF_A_DISK.search(field) and (live or not NOT_A_REFERENCE_YET.search(node.value)):
             address = node.value.replace("docker://", "oci://", 1)
             image = at_url(address if "://" in address else f"oci://{address}")
             yield Needed("OS image", template, node, image, certain=not field.endswith("customImage"))

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from guards.core.preconditions.images import Image, Mirror, in_registry
-from guards.judge.os_images import Needed
+from guards.judge.os_images import NOT_A_REFERENCE_YET, Needed
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN
 from guards.judge.talos.rendering import rendered
@@ -79,7 +79,7 @@ def _needed(successor: Successor) -> dict[str, Needed]:
         if is_off or (path[0] == "cluster" and not successor.is_control_plane):
             continue
         if reference := settings.get("image"):
-            if successor.means.live or "${" not in reference:  # something has yet to fill it in
+            if successor.means.live or not NOT_A_REFERENCE_YET.search(reference):
                 image = in_registry(reference, mirrors, private)
                 own = rendering.documents.get((kind, "")) if kind else None
                 node = (own and own.at(*below, "image")) or rendering.main.nearest(*path, "image")[0]

@@ -145,7 +145,7 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Find
     created = set()
     for file in rendering.main.items("machine", "files") if rendering.exact else ():
         verb, path = file.text("op"), file.text("path")
-        if PLACEHOLDER.search(verb) or PLACEHOLDER.match(path):
+        if PLACEHOLDER.search(verb) or PLACEHOLDER.match(path.lstrip("/")):
             continue
         is_in_var = path.lstrip("/").partition("/")[0] == "var"
         is_special = path == "/etc/cri/conf.d/20-customization.part" or (

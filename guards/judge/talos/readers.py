@@ -22,16 +22,16 @@ def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iter
     if config is None:
         return
     own = [each for each in rendering.patches if each.of is config and not each.is_implied]
-    needs = [(since, what, at, patch) for patch in own for since, what, at in _needs(patch)]
+    wanted = [(since, what, at, patch) for patch in own for since, what, at in needs(patch)]
     if provider:
-        for since, what, at, patch in (each for each in needs if each[0] > provider):
+        for since, what, at, patch in (each for each in wanted if each[0] > provider):
             text = (
                 f"{what} needs Talos {label(since)}, but the bootstrap provider is built on {label(provider)}, so a "
                 "new machine gets no configuration; upgrade the provider first, or remove it"
             )
             yield in_patch(patch, at, text)
-    elif needs:
-        since, what, at, _ = max(needs, key=lambda each: each[0])
+    elif wanted:
+        since, what, at, _ = max(wanted, key=lambda each: each[0])
         yield Finding(Level.NOT_CHECKED, config, at, f"{_UNSEEN}; for {what} it must be built on {label(since)}")
     elif rendering.contract is None and is_generated(config) and not config.spec.text("talosVersion"):
         yield Finding(Level.NOT_CHECKED, config, config.spec, f"{_UNSEEN}, which is the default of talosVersion")
@@ -50,7 +50,8 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
             yield on_metal(successor, about(successor, rendering, document, text))
 
 
-def _needs(patch: Patch) -> Iterator[tuple[Minor, str, Node]]:
+def needs(patch: Patch) -> Iterator[tuple[Minor, str, Node]]:
+    """Yield each kind and key of the patch that is new in some Talos version, with that version."""
     for document in patch.documents:
         if (kind := document.text("kind")) in NEW_KINDS:
             yield NEW_KINDS[kind], kind, document

@@ -18,8 +18,8 @@ _METAL = (SIDERO_TEMPLATE, "DevMachineTemplate")
 
 Elsewhere the OS image decides, and it is usually one for a cloud platform, also with Metal3.
 """
-PLACEHOLDER = re.compile(r"\$\{\w+(?:[:=-][^}\n]*)?\}|\{\{|ENC\[")
-"""Text that Flux, a template engine or SOPS replaces before the object is applied."""
+PLACEHOLDER = re.compile(r"\$\{\w+(?:[:=-][^}\n]*)?\}|\{\{|ENC\[|<path:")
+"""Text that Flux, a template engine, SOPS or Argo CD's Vault plugin replaces before the object is applied."""
 
 
 def is_metal(successor: Successor) -> bool:

@@ -9,6 +9,7 @@ from hashlib import sha256
 from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
+from guards.judge.talos.readers import needs
 from guards.judge.talos.releases import TESTED, label
 from guards.judge.talos.rendering import DATA, NETWORK, Patch, Rendering, declared, is_generated, on_servers
 from guards.judge.talos.reporting import PLACEHOLDER, is_metal, report
@@ -113,8 +114,9 @@ def _finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: 
         text = f"{said}, but it may pass with the values that the provider generates"
         return Finding(Level.NOT_CHECKED, patch.of, patch.at, text)
     # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
-    installers = (minor(tag) for each in rendering.patches for tag in _INSTALLER.findall(each.text))
-    newest = max(filter(None, (own, declared(successor), *installers)))
+    installers = [minor(tag) for each in rendering.patches for tag in _INSTALLER.findall(each.text)]
+    needed = () if installers else (since for since, _, _ in needs(patch))
+    newest = max(filter(None, (own, declared(successor), *installers, *needed)))
     if patch.of is successor.talos and patch.documents and not patch.is_json6902:
         newest = min(newest, successor.provider_talos or newest)
     if verdict.may_be_newer and newest > own:
