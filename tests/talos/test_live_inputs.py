@@ -13,7 +13,7 @@ from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from tests.authoring.manifests.test_host_permissions import granted, site
-from tests.talos.samples import DISK, LINK, SECRET, Spec, operations, strategic
+from tests.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
 from tests.talos.test_config_probe import Configured, context, evaluated, script
 from workflows.manifests.preconditions import CLUSTER_WIDE, rules
 from workflows.site import Site
@@ -68,8 +68,8 @@ class Rack:
         return [*map(read, found[kind.name])] if kind.name in found else self.inner.list(kind, namespace, labels, read)
 
 
-def outcomes(folder: Path, spec: Spec, **rack: Any) -> list[tuple[Status, str]]:
-    found = context(script(folder, "echo v1.12.6"), **spec)
+def outcomes(folder: Path, spec: Spec, talosctl: str = "", **rack: Any) -> list[tuple[Status, str]]:
+    found = context(script(folder, f"{talosctl}\necho v1.12.6"), **spec)
     (holder,) = (each.name for each in found.snapshot.machines if each.scope.value == Scope.WORKERS.value)
     found.cluster = cast("Any", Rack(cast("Configured", found.cluster), holder, **rack))
     result = evaluated(found)
@@ -91,6 +91,15 @@ def outcomes(folder: Path, spec: Spec, **rack: Any) -> list[tuple[Status, str]]:
 )
 def test_only_patches_that_the_next_machine_may_get_fail(name: str, more: Spec, fails: bool, tmp_path: Path) -> None:
     assert outcomes(tmp_path, strategic(DISK), specs={name: JSON_DISK | more}) == [(Status.FAILED, name)] * fails
+
+
+@pytest.mark.parametrize("name", ["any", "own"])
+def test_fault_of_a_sidero_object_which_may_be_waived_does_not_hide_that_of_the_pool(name: str, tmp_path: Path) -> None:
+    rejects = 'for e; do case $e in --patch=@*) grep -q refused "${e#--patch=@}" && exit 1;; esac; done'
+    spec = strategic(DISK, "machine: {nodeLabels: {a: refused}}")
+    (of_the_pool,) = outcomes(tmp_path, spec, rejects)
+    both = outcomes(tmp_path, spec, rejects, specs={name: strategic(file("create", "/srv/x"))})
+    assert (of_the_pool[0], set(both)) == (Status.FAILED, {of_the_pool, (Status.FAILED, name)})
 
 
 def test_pinned_server_gets_no_patch_of_a_class(tmp_path: Path) -> None:

@@ -76,6 +76,10 @@ class Rendering:
                 return None if _contains(step.before, node) else step.patch
         return None
 
+    def up_to(self, count: int) -> "Rendering":
+        """Return the rendering before the patch at index `count`."""
+        return replace(self, documents=self.steps[count].before, steps=self.steps[:count])
+
     def with_patches(self, patches: Iterator[Patch]) -> "Rendering":
         steps, documents, exact = list(self.steps), self.documents, self.exact
         for patch in patches:

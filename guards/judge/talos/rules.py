@@ -1,6 +1,7 @@
 """The rules for the Talos configuration."""
 
 from collections.abc import Iterator
+from itertools import takewhile
 
 from guards.judge.findings import Finding, Level, Rule
 from guards.judge.successor import Successor
@@ -24,9 +25,18 @@ _BUILT_IN: tuple[Check, ...] = (
 
 
 def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """talosctl accepts the configuration. It is not asked about one that another rule refuses."""
-    if not any(found.level is Level.ERROR for check in _BUILT_IN for found in check(successor, rendering)):
-        yield from validated(successor, rendering)
+    """talosctl accepts the configuration. It is not asked about the patches of an object that another rule refuses.
+
+    An object's fault may be waived, so it must not hide one in the patches that are applied before its own.
+    """
+    found = [each for check in _BUILT_IN for each in check(successor, rendering) if each.level is Level.ERROR]
+    if not found:
+        yield from (found := list(validated(successor, rendering)))
+    faulty = [each.of for each in found]
+    if not any(each is successor.talos for each in faulty):
+        earlier = tuple(takewhile(lambda step: all(step.patch.of is not each for each in faulty), rendering.steps))
+        if len(earlier) < len(rendering.steps):
+            yield from rejected_by_talosctl(successor, rendering.up_to(len(earlier)))
 
 
 def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:

@@ -78,7 +78,7 @@ def _not_asked(successor: Successor, config: Part, rendering: Rendering) -> str:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
     if successor.means.unfinished and any(PLACEHOLDER.search(each.text) for each in rendering.patches):
         return "talosctl's verdict on Talos patches with placeholders or encrypted values"
-    if rendering.server and _server_patches(rendering) not in successor.once(_first_servers):
+    if (own := _server_patches(rendering)) and own not in successor.once(_first_servers):
         return f"talosctl's verdict on more than {MOST_SERVERS} different sets of Server patches"
     return ""
 
