@@ -2,6 +2,7 @@
 
 import inspect
 import linecache
+import re
 import sys
 import traceback
 from collections.abc import Iterator
@@ -23,6 +24,9 @@ from workflows.site.hooks import Hook
 from workflows.yamls.hints import did_you_mean
 
 _IMPORTING = RLock()
+
+_AS_DOCUMENTED = re.compile(r"/guards:\d+\.\d+\.\d+(@|$)")
+"""The step image under the name and tag that the installation guide gives it."""
 
 
 class Loader:
@@ -55,9 +59,9 @@ class Loader:
         return self._importable(_built(script), names_image=_names_image(found)), function
 
     def _importable(self, template: Manifest, *, names_image: bool) -> Manifest:
-        """Return the template. An author who names the step image may have added packages to it."""
+        """Return the template. An author who names the step image, or has renamed it, may have added packages to it."""
         is_default = template.get("script", {}).get("image") == self._image and not names_image
-        require_importable(template, in_step_image=is_default)
+        require_importable(template, in_step_image=is_default and bool(_AS_DOCUMENTED.search(self._image)))
         return template
 
     def _attribute(self, location: str) -> Any:
