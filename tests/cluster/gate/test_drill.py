@@ -1,6 +1,10 @@
 """Drills, and the trials before a run's first permit, on the real controllers."""
 
 import json
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
@@ -8,13 +12,13 @@ import yaml
 
 import workflows
 from ci.cluster import images, pods
-from ci.cluster.settings import pins
+from ci.cluster.settings import node_ip, pins
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from guards.storage.profile import STEP_READS, profile_of
 from tests.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab, NewLab
 from tests.cluster.gate.provision import apply_export
 from tests.cluster.gate.storage import CHECKED, set_storage
-from tests.cluster.management import Management, Object, wait_for
+from tests.cluster.management import Management, Object, Run, wait_for
 from tests.cluster.test_storage_step import Steps
 
 pytestmark = pytest.mark.cluster("capi")
@@ -48,6 +52,27 @@ def drill(lab: Lab, code: int) -> dict[str, Object]:
 def own_python(management: Management) -> None:
     """Give the step image a second name, so that `export` cannot know its packages."""
     management.run(*pods.CTR, "images", "tag", "--force", management.image, "localhost/own-python:1")
+
+
+@contextmanager
+def receiver(lab: Lab) -> Iterator[list[Object]]:
+    """Serve a webhook on the test cluster's node, store its URL in the default Secret, and yield what it receives."""
+    received: list[Object] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            self.send_response(204)
+            self.end_headers()
+
+    with ThreadingHTTPServer((node_ip(), 0), Handler) as server:
+        url = f"http://{node_ip()}:{server.server_port}/"
+        lab.kubectl("create", "secret", "generic", "capi-rollout-notify", f"--from-literal=url={url}")
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield received
+        finally:
+            server.shutdown()
 
 
 def test_drill_passes_then_names_each_broken_hook_with_which_a_run_removes_no_machine(new_lab: NewLab) -> None:
@@ -107,6 +132,36 @@ def test_run_whose_trials_pass_calls_each_hook_once_without_dry_run(new_lab: New
     run = lab.submit("workers")
     lab.finish(run)
     assert (len(lab.seen.departures), lab.log(run).count("dry_run="), "dry_run=true" in lab.log(run)) == (1, 1, False)
+
+
+@pytest.mark.deep
+def test_drill_from_the_argo_ui_notifies_and_neither_waits_for_a_run_nor_disturbs_it(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 1, WEB: 1}, settings=CHECKED | {"notify": {"receiver": "webhook"}})
+    set_storage(lab, "rebuilding")
+    with receiver(lab) as received:
+        lab.commit(1, WEB)
+        run = lab.submit("workers")
+        lab.reported(run, "rebuilding")
+
+        def holders() -> list[str]:
+            named = (each["spec"].get("holderIdentity") for each in lab.management.list("leases", lab.namespace))
+            return sorted(filter(None, named))
+
+        before = holders()
+        assert before
+        source = ("--from", "workflowtemplate/capi-rollout-drill", "-n", lab.namespace, "-o", "name")
+        given = ("-p", f"clusterName={CLUSTER}", "-p", f"clusterNamespace={lab.namespace}")
+        name = lab.management.run("argo", "submit", *source, *given).stdout.strip()
+        tried = Run(lab.management, name, lab.namespace).ended()
+        assert (tried.phase, run.phase, holders()) == ("Failed", "Running", before)
+        assert ("✖ check storage" in lab.log(tried), "✔ notification" in lab.log(tried)) == (True, True)
+        assert [name in json.dumps(each) for each in received].count(True) == 1
+        for command in ("status", "runs"):
+            said = lab.management.workflows(command, "--site", str(lab.site), "-o", "json").stdout
+            assert (run.name in said, name in said) == (True, False), said
+        set_storage(lab, "ok")
+        lab.finish(run)
+    assert (len(lab.seen.departures), run.name in lab.cli("report")) == (1, True)
 
 
 @pytest.mark.deep
