@@ -145,3 +145,9 @@ def test_a_withdrawn_hetzner_image_fails(server: Faulty) -> None:
     server.script = [reply(404)]
     objects = workers("HetznerBareMetalMachineTemplate", {"installImage": {"image": {"url": f"{server.url}/a.tgz"}}})
     assert live.statuses(objects) == [Status.FAILED]
+
+
+def test_an_invalid_reference_is_to_be_corrected_and_not_published() -> None:
+    machine = successor(config=talos({"machine": {"kubelet": {"image": "ghcr.io/Acme/kubelet:v1.35.1"}}}))
+    (text,) = (each.text for _, each in judge(machine, OF_IMAGES) if "not a valid" in each.text)
+    assert text.endswith("; correct it in git")

@@ -97,7 +97,8 @@ def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable
     `private` lists the hosts that need credentials or special TLS settings. The lookup skips them.
     """
     if not (match := _REFERENCE.fullmatch(reference)):
-        return Image("(reference not shown)", (Problem(Status.FAILED, "it is not a valid image reference"),))
+        invalid = Problem(Status.FAILED, "it is not a valid image reference", "correct it in git")
+        return Image("(reference not shown)", (invalid,))
     host, repository = match["host"] or "docker.io", match["repository"]
     if host == "docker.io" and "/" not in repository:
         repository = f"library/{repository}"
