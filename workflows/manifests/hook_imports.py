@@ -1,8 +1,10 @@
-"""Find the modules that a hook's program imports, without running it."""
+"""Find the modules that a hook's program imports, or forgets to, without running it."""
 
 import ast
+import builtins
 import re
-from collections.abc import Iterator
+import symtable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum
 
@@ -11,10 +13,12 @@ from workflows.manifests.hook_source import Unusable
 from workflows.manifests.metadata import Manifest
 
 OWN_IMAGE = "name an image that has it with @script(image=...)"
+DEFINE = "add the import inside the function, or correct the name"
 _CATCH = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
 _LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 _BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.Lambda, *_LOOPS)
 _CHANGES_PATH = re.compile(r"sys\.(path|modules|meta_path)\b|from sys import .*\bpath\b|addsitedir|\bpip3?\b")
+_MAKES_NAMES = re.compile(r"import \*|\b(globals|vars|exec|builtins|__builtins__|NameError)\b")
 _SETS_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
 
 
@@ -50,10 +54,23 @@ def imports_of(template: Manifest) -> list[Import]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
     if (program := program_of(template)) is None:
         return []
-    needs: dict[str, Need] = {}
-    for module, need in _imports(program, Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS):
-        needs[module] = max(need, needs.get(module, need))
+    needs = _needs(program, Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS, _modules)
     return [Import(module, need) for module, need in needs.items()]
+
+
+def undefined_names(template: Manifest) -> dict[str, Need]:
+    """Return the names that a template's Python script reads, but neither imports nor defines."""
+    program = program_of(template)
+    if program is None or "{{" in (source := template["script"].get("source", "")) or _MAKES_NAMES.search(source):
+        return {}
+    try:
+        used = list(_globals(symtable.symtable(source, "<hook>", "exec")))
+    except SyntaxError:
+        return {}
+    defined = {each.get_name() for each in used if each.is_assigned() or each.is_imported()} | set(dir(builtins))
+    lacking = {each.get_name() for each in used if not each.get_name().startswith("__")} - defined
+    own = ast.Module([each for each in program.body if getattr(each, "name", "") != "_run_hook"], [])
+    return _needs(own, Need.ALWAYS, lambda node: list(_names(node) & lacking) if isinstance(node, ast.Name) else [])
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
@@ -64,6 +81,8 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
             f"it has a relative import ({relative[0]}), but only the function is exported",
             f"move that code into the function, or import it by its full name and {OWN_IMAGE}",
         )
+    if undefined := [name for name, need in undefined_names(template).items() if need is Need.ALWAYS]:
+        raise Unusable(f"it uses {', '.join(undefined)} without importing or defining it", DEFINE)
     if in_step_image and (lacking := [module for module in needed if not step_image.may_have(module)]):
         raise Unusable(
             f"it imports {', '.join(lacking)}, which the step image lacks; no file beside the hook is exported either",
@@ -77,10 +96,18 @@ def _adds_modules(template: Manifest, program: ast.Module) -> bool:
     return bool(_CHANGES_PATH.search(ast.unparse(program)) or _SETS_PATH.search(str(settings)))
 
 
-def _imports(node: ast.AST, need: Need) -> Iterator[tuple[str, Need]]:
-    yield from ((module, need) for module in _modules(node))
+def _globals(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
+    yield from (each for each in scope.get_symbols() if each.is_global())
+    yield from (each for child in scope.get_children() for each in _globals(child))
+
+
+def _needs(node: ast.AST, need: Need, find: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
+    """Return how much the code depends on each name that `find` sees in it."""
+    needs = dict.fromkeys(find(node), need)
     for child in ast.iter_child_nodes(node):
-        yield from _imports(child, min(need, _need(node, child)))
+        for name, own in _needs(child, min(need, _need(node, child)), find).items():
+            needs[name] = max(own, needs.get(name, own))
+    return needs
 
 
 def _modules(node: ast.AST) -> list[str]:

@@ -56,6 +56,12 @@ def test_import_only_warns_if_the_step_image_may_be_extended(name: str, tag: str
     assert "imports paramiko" in "".join(notes(site, by_name(site)))
 
 
+@pytest.mark.parametrize(("body", "name"), [("return json.dumps(1)", "json"), ("node = 'a'\nprint(nod)", "nod")])
+def test_name_that_is_neither_imported_nor_defined_is_rejected(body: str, name: str, tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=f"uses {name} without importing"):
+        said(tmp_path, code(body, "image='mine:1'"))
+
+
 def test_imports_of_a_script_given_as_text_are_checked(tmp_path: Path) -> None:
     with pytest.raises(SiteError, match="imports boto3"):
         said(tmp_path, "hook = Script(name='a', command=['python3'], source='import boto3')")
@@ -84,6 +90,7 @@ def test_advice_to_move_an_import_mentions_the_image(source: str, tmp_path: Path
         (code("import os\nos.system('python -m pip install --user boto3')\nimport boto3"), "imports boto3"),
         (code("import boto3", "env=[Env(name='PYTHONPATH', value='/mounted')]"), "imports boto3"),
         (code("import boto3", f"image={Site.load(EXAMPLE).image.reference!r}"), "imports boto3"),
+        (code("if node:\n    print(json.dumps(node))", signature="(node)"), "uses json, which is not defined"),
         (code("import setuptools"), "only some builds"),
         (code("import sibling", "image='mine:1'"), "no file beside the hook"),
         (code("import requests", "image='python:3.13-slim'"), "python:3.13-slim may lack"),
@@ -115,6 +122,9 @@ def test_likely_mistake_is_a_warning(source: str, warning: str, tmp_path: Path) 
         code("import contextlib\nwith contextlib.suppress(ImportError):\n    import boto3"),
         code("import typing\nif typing.TYPE_CHECKING:\n    import boto3"),
         code("import boto3, subprocess\nsubprocess.run(['kubectl'])", "image='mine:1'"),
+        code("global seen\nseen = [each for each in range(2)]\nprint(seen, __name__)"),
+        code("local: Absent = node\nclass A:\n    b = 1\n    c = b\nprint(A, local)", signature="(node) -> 'Absent'"),
+        code("try:\n    print(unicode)\nexcept NameError:\n    pass"),
         code("def ready():\n    return False\nassert ready()"),
         code("return f'ticket for {node}'", signature="(node)"),
         code("return node", signature="(node)"),
