@@ -66,7 +66,7 @@ def up(level: str, talos_lab_flags: tuple[str, ...]) -> None:
     with alone():
         if KIND.exists():
             raise ClusterError("there is one cluster per machine, and it runs on kind; next: scripts/cluster down")
-        if not healthy():
+        if not (healthy() and levels_up()):  # a start that failed early leaves processes, but no level
             tear_down()
         standing = levels_up()
         api.prepare(fresh=not standing)

@@ -129,7 +129,9 @@ def start(program: Program) -> None:
     if started is None:
         raise failure(program.name, "ended at once")
     record = Record(program.name, child.pid, started, boot_id(), program.digest())
-    (RECORDS / f"{program.name}.json").write_text(json.dumps(vars(record)))
+    draft = RECORDS / f"{program.name}.new"  # other threads and processes read the records meanwhile
+    draft.write_text(json.dumps(vars(record)))
+    draft.replace(draft.with_suffix(".json"))
 
 
 def wait_ready(program: Program) -> None:
