@@ -12,12 +12,14 @@ import pytest
 from guards.kube.access import (
     BACKSTOP_RULES,
     BACKSTOP_RUN_RULES,
+    DRILL_RULES,
     EVENT_SOURCE_RULES,
     INFRASTRUCTURE,
     RUN_RULES,
     SENSOR_RULES,
     Rule,
     cluster_rules,
+    read_only,
 )
 from guards.shared.naming import lease_name
 from tests.cluster.management import SITE, Management
@@ -28,8 +30,8 @@ from workflows.yamls import plain as yamls
 pytestmark = pytest.mark.cluster("capi")
 
 RUNNER, SENSOR, EVENT_SOURCE = "capi-rollout-runner", "capi-rollout-sensor", "capi-rollout-event-source"
-REMEDIATOR, BACKSTOP = "capi-rollout-remediator", "capi-rollout-backstop"
-ACCOUNTS = (RUNNER, REMEDIATOR, SENSOR, EVENT_SOURCE, BACKSTOP)
+REMEDIATOR, BACKSTOP, DRILL = "capi-rollout-remediator", "capi-rollout-backstop", "capi-rollout-drill"
+ACCOUNTS = (RUNNER, REMEDIATOR, SENSOR, EVENT_SOURCE, BACKSTOP, DRILL)
 RUNS, CLUSTERS = "rights-runs", "rights-clusters"
 """The namespaces for this module's Workflows and Clusters, separate from those that other tests use."""
 MACHINES = ((INFRASTRUCTURE, "devmachines"),)
@@ -45,6 +47,8 @@ TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
     (EVENT_SOURCE, RUNS): (),
     (BACKSTOP, CLUSTERS): BACKSTOP_RULES,
     (BACKSTOP, RUNS): BACKSTOP_RUN_RULES,
+    (DRILL, CLUSTERS): read_only(cluster_rules(MACHINES, ())),
+    (DRILL, RUNS): DRILL_RULES,
 }
 TALOS = f"/apis/controlplane.cluster.x-k8s.io/v1alpha3/namespaces/{CLUSTERS}/taloscontrolplanes"
 MACHINES_PATH = f"/apis/cluster.x-k8s.io/v1beta2/namespaces/{CLUSTERS}/machines"
