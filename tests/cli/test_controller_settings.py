@@ -2,6 +2,7 @@
 
 import copy
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from guards.exits import Exit
 from tests.cli.conftest import ROOT, Run
 from tests.cli.fakeapi import FakeApi, kubeconfig, status
 from tests.cli.installation import Document, Installation
+from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
 from workflows.manifests import backstop
 from workflows.site import load
 
@@ -229,3 +231,20 @@ def test_submit_fails_if_instance_id_in_config_differs_from_that_of_the_applied_
     set_instance_id(folder, "platform")
     api.template["metadata"]["labels"] = {LABEL: "team"}
     assert (on("submit").exit_code, api.posts()) == (Exit.CONTRACT, [])
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("minor", "patch", "result"), [(0, 9, "good"), (1, 0, "unknown")])
+def test_doctor_warns_about_an_argo_minor_release_newer_than_the_tested_ones(
+    run: Run, cluster: Installation, folder: Path, minor: int, patch: int, result: str
+) -> None:
+    newest = ARGO_RELEASES[-1]
+    version = dotted((newest[0], newest[1] + minor, newest[2] + patch))
+    configure(cluster, {}, image=f"x/workflow-controller:v{version}")
+    ((found, seen),) = check(run, cluster, folder, "argo-workflows")
+    assert (found, version in seen) == (result, True), seen
+
+
+def test_manual_requires_the_argo_releases_that_doctor_does() -> None:
+    (row,) = re.findall(r"(?m)^\| \[Argo Workflows\].*", (ROOT / "docs/install.md").read_text())
+    assert re.findall(r"\d+\.\d+\.\d+", row) == [dotted(each) for each in ARGO_RELEASES]

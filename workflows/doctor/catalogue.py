@@ -20,6 +20,7 @@ from workflows.doctor.checks import (
     health,
     hooks,
     installed,
+    pod_security,
     programs,
     protection,
     providers,
@@ -89,7 +90,8 @@ CHECKS = (
     Check("namespaces", "the namespaces of runs and Clusters exist", "kubectl get namespaces", installed.namespaces),
     Check(
         "argo-workflows",
-        "Argo Workflows 3.7.18, 4.0.10, 4.1.2, or a later release, serving argo.namespace and argo.instanceID",
+        f"Argo Workflows {', '.join(map(programs.dotted, programs.ARGO_RELEASES))} or a later patch, serving "
+        "argo.namespace and argo.instanceID; a newer minor release is a warning",
         _DEPLOYMENTS,
         argo.controller,
     ),
@@ -104,6 +106,12 @@ CHECKS = (
         "no setting of the workflow controller changes an outcome or shortens retention",
         _DEPLOYMENTS,
         argo_defaults.defaults,
+    ),
+    Check(
+        "pod-security",
+        "if argo.namespace is labelled with Pod Security `restricted`, Argo's executor.securityContext meets it",
+        f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
+        pod_security.executor,
     ),
     Check("argo-events", "Argo Events 1.9.6 or newer, or events.enabled: false", _DEPLOYMENTS, programs.argo_events),
     Check(

@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.pod_security import container_context, pod_context
 
 
 class _Part(BaseModel):
@@ -24,10 +25,16 @@ class _Object(_Part):
     api_version: Literal["argoproj.io/v1alpha1"] = "argoproj.io/v1alpha1"
 
 
+class Container(_Part):
+    security_context: Manifest = Field(default_factory=container_context)
+
+
 class Account(_Part):
-    """The template of the pod that Argo Events creates. Only its ServiceAccount is set."""
+    """The template of the pod that Argo Events creates."""
 
     service_account_name: str
+    security_context: Manifest = Field(default_factory=pod_context)
+    container: Container = Container()
 
 
 # EventSource
@@ -154,6 +161,10 @@ class JetStream(_Part):
     version: str
     replicas: int
     persistence: Persistence | None = None
+    security_context: Manifest = Field(default_factory=pod_context)
+    container_template: Container = Container()
+    reloader_container_template: Container = Container()
+    metrics_container_template: Container = Container()
 
 
 class EventBusSpec(_Part):

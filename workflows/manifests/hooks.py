@@ -15,6 +15,7 @@ from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pinning import UNLIMITED
+from workflows.manifests.pod_security import container_context
 from workflows.site import Site, SiteError
 from workflows.site.hook_levels import phases_of, unprepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
@@ -252,10 +253,13 @@ def accounts_in(template: Manifest) -> Iterator[str]:
 
 def images_in(template: Manifest) -> Iterator[str]:
     """Yield the images of a template's containers."""
-    containers = [template.get("script", {}), template.get("container", {})]
-    containers += template.get("containerSet", {}).get("containers", [])
-    containers += [*template.get("initContainers", []), *template.get("sidecars", [])]
-    yield from (each["image"] for each in containers if "image" in each)
+    yield from (each["image"] for each in _containers_in(template) if "image" in each)
+
+
+def _containers_in(template: Manifest) -> Iterator[Manifest]:
+    yield from (template[kind] for kind in ("script", "container") if kind in template)
+    yield from template.get("containerSet", {}).get("containers", [])
+    yield from (*template.get("initContainers", []), *template.get("sidecars", []))
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
@@ -285,10 +289,9 @@ def _with_policy(hook: Hook, template: Manifest) -> Manifest:
         limits["timeout"] = f"{hook.seconds}s"
     if "retries" not in hook.model_fields_set and "retryStrategy" in template:
         del limits["retryStrategy"]
-    for kind in template.keys() & {"script", "container"}:
-        if "securityContext" not in template:  # with the Workflow's, this meets the restricted Pod Security Standard
-            restricted = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
-            template[kind].setdefault("securityContext", restricted)
+    if "securityContext" not in template:  # which would replace the Workflow's
+        for container in _containers_in(template):
+            container.setdefault("securityContext", container_context())
     pins = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
     return pins | {key: value for key, value in template.items() if value != {} and key != "daemon"} | limits
 

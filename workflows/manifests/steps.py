@@ -29,6 +29,7 @@ from guards.shared.workload_access import KUBECONFIGS
 from workflows.manifests import checks, settings
 from workflows.manifests.isolated import Script, display_name
 from workflows.manifests.metadata import REMEDIATOR
+from workflows.manifests.pod_security import pod_context
 from workflows.manifests.run_defaults import site_values
 from workflows.site import Site
 
@@ -147,13 +148,7 @@ def pod(site: Site) -> dict[str, Any]:
         "node_selector": wanted.node_selector or None,
         "image_pull_secrets": [secret.name for secret in wanted.image_pull_secrets] or None,
         "pod_priority_class_name": wanted.priority_class_name,
-        "security_context": models.PodSecurityContext(
-            run_as_non_root=True,
-            run_as_user=65532,  # for every container: argoexec's image names no user
-            run_as_group=65532,
-            fs_group=65532,
-            seccomp_profile=models.SeccompProfile(type="RuntimeDefault"),
-        ),
+        "security_context": models.PodSecurityContext.model_validate(pod_context()),
         # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
         "tolerations": [_leaves_early("not-ready"), _leaves_early("unreachable"), *tolerated],
     }

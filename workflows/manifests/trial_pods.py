@@ -8,6 +8,7 @@ from copy import deepcopy
 
 from guards.shared.trials import Method
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.pod_security import container_context
 from workflows.site import Site
 
 _DROPPED = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
@@ -97,7 +98,7 @@ def _do_nothing(site: Site, trial: Manifest, containers: list[Manifest]) -> None
         "imagePullPolicy": "IfNotPresent",
         "command": ["python", "-c", _COPY],
         "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
-        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+        "securityContext": container_context(),
         "volumeMounts": [mount],
     }
     trial["initContainers"] = [provider, *trial.get("initContainers", [])]

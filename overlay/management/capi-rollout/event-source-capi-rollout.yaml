@@ -13,6 +13,19 @@ spec:
   replicas: 1
   template:
     serviceAccountName: capi-rollout-event-source
+    securityContext:
+      runAsNonRoot: true
+      runAsUser: 65532
+      runAsGroup: 65532
+      fsGroup: 65532
+      seccompProfile:
+        type: RuntimeDefault
+    container:
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
   resource:
     tcp-upsert:
       namespace: default

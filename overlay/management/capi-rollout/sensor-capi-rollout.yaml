@@ -13,6 +13,19 @@ spec:
   replicas: 1
   template:
     serviceAccountName: capi-rollout-sensor
+    securityContext:
+      runAsNonRoot: true
+      runAsUser: 65532
+      runAsGroup: 65532
+      fsGroup: 65532
+      seccompProfile:
+        type: RuntimeDefault
+    container:
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
   dependencies:
   - name: tcp-upsert
     eventSourceName: capi-rollout

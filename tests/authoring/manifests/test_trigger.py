@@ -279,7 +279,7 @@ def test_event_bus_is_exported_only_when_configured(files: Any, rich_files: Any)
 
     assert file not in files
     assert (bus["metadata"]["name"], bus["metadata"]["namespace"]) == ("rollouts", "argo")
-    assert bus["spec"]["jetstream"] == {
+    assert {key: bus["spec"]["jetstream"][key] for key in ("version", "replicas", "persistence")} == {
         "version": "2.10.29",
         "replicas": 3,
         "persistence": {"accessMode": "ReadWriteOnce", "volumeSize": "1Gi"},

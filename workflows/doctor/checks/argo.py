@@ -8,7 +8,7 @@ from guards.kube.fields import describe, items, label, mapping, whole
 from guards.kube.ports import Object
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import release, running
+from workflows.doctor.checks.programs import ARGO_RELEASES, dotted, release, running, version_of
 from workflows.doctor.collect import trigger_parts
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, managed_namespace
 from workflows.doctor.facts import Facts
@@ -33,7 +33,18 @@ def controller(facts: Facts) -> Iterator[Row]:
     ready = [describe(each.deployment) for each in ours if _is_ready(each.deployment)]
     if row.mark is Mark.GOOD and len(ready) > 1:
         row = unknown(f"{' and '.join(ready)} all pick up the runs; separate controllers do not share mutexes")
-    yield row
+    untested = [*_untested(ours[0].deployment)] if ours else []
+    if row.mark is not Mark.GOOD or not untested:
+        yield row
+    yield from untested
+
+
+def _untested(deployment: Object) -> Iterator[Row]:
+    """Warn about a later minor release, which may change how Argo runs steps."""
+    version, tested = version_of(deployment, IMAGE), ARGO_RELEASES[-1][:2]
+    if version and version[:2] > tested:
+        seen = f"{describe(deployment)} runs {dotted(version)}, but the newest tested release is {dotted(tested)}"
+        yield unknown(f"{seen}; upgrade capi-rollout, or first roll a cluster that you can spare", "capi-rollout drill")
 
 
 def responsible(facts: Facts) -> list[Controller]:

@@ -14,9 +14,11 @@ from workflows.doctor.rows import Row, bad, good, unknown
 Version = tuple[int, int, int]
 
 CAPI = "cluster-api-controller"
+ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))
+"""The oldest supported patch of each minor release of Argo Workflows. The last one is the newest that was tested."""
 LEAST: dict[str, tuple[Version, ...]] = {
     CAPI: ((1, 11, 0),),  # in older releases, the next worker may be deleted before the new one is reported
-    "workflow-controller": ((3, 7, 18), (4, 0, 10), (4, 1, 2)),
+    "workflow-controller": ARGO_RELEASES,
     "argo-events": ((1, 9, 6),),
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
@@ -65,12 +67,16 @@ def release(found: list[Object], image: str, served: str) -> Row:
     version = version_of(found[0], image)
     if version is None:
         return unknown(f"served at {served}; the image of {describe(found[0])} has no version tag")
-    seen = f"{'.'.join(map(str, version))}, served at {served}"
+    seen = f"{dotted(version)}, served at {served}"
     if not _will_do(version, LEAST[image]):
         return bad(seen)
     return (
         good(seen) if whole(found[0], "status", "readyReplicas") else bad(f"{seen}; {describe(found[0])} is not ready")
     )
+
+
+def dotted(version: tuple[int, ...]) -> str:
+    return ".".join(map(str, version))
 
 
 def _will_do(version: Version, least: tuple[Version, ...]) -> bool:

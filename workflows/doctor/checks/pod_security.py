@@ -1,0 +1,67 @@
+"""Check that the runs' namespace admits the containers that Argo adds to every pod.
+
+They get only the controller's `executor.securityContext`, which is empty by default. `drill` tests the pods of hooks.
+"""
+
+import json
+from collections.abc import Iterator
+
+from guards.kube.fields import at, label, mapping, text, texts
+from guards.kube.ports import Object
+from workflows.doctor.checks.argo import responsible
+from workflows.doctor.controllers import config_map_of
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import EVERYWHERE, NAMESPACE
+from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests.pod_security import container_context
+
+LABEL = "pod-security.kubernetes.io"
+_LENIENT = (None, "privileged", "baseline")
+"""Kubernetes treats any other value of a label as `restricted`."""
+
+
+def executor(facts: Facts) -> Iterator[Row]:
+    name = facts.site.argo.namespace
+    if (namespace := facts.get(NAMESPACE, EVERYWHERE, name)) is None:
+        yield unknown(f"namespace {name} does not exist, so its labels are unknown")
+        return
+    modes = [mode for mode in ("enforce", "warn", "audit") if label(namespace, f"{LABEL}/{mode}") not in _LENIENT]
+    if not modes:
+        yield good(f"not needed: no label of namespace {name} asks for restricted (a cluster's default is not visible)")
+        return
+    level = f"namespace {name} has {LABEL}/{modes[0]}=restricted"
+    if not (controllers := responsible(facts)):
+        yield unknown(f"{level}; no Deployment runs a controller for the runs, so executor.securityContext is unknown")
+    for each in controllers:
+        where, config_map = config_map_of(each.deployment)
+        setting = f"executor.securityContext in ConfigMap {where}/{config_map}"
+        if not (faults := ", ".join(_faults(mapping(each.section("executor"), "securityContext")))):
+            yield good(f"{level}, which {setting} meets")
+            continue
+        seen = f"{level}, but {setting} {faults}"
+        fix = (
+            f"kubectl -n {where} edit configmap {config_map}  # or in the Helm values; "
+            f"executor: {json.dumps({'securityContext': container_context()})}"
+        )
+        if modes[0] != "enforce":
+            yield unknown(f"{seen}, so Argo's containers violate it", fix)
+        elif mapping(each.section("workflowDefaults"), "spec").get("podSpecPatch"):
+            yield unknown(f"{seen}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
+        else:
+            yield bad(f"{seen}, so every pod of a run is refused, also the one that notifies", fix)
+
+
+def _faults(context: Object) -> Iterator[str]:
+    """Yield how a container's security context violates `restricted` in one of our pods."""
+    if at(context, "allowPrivilegeEscalation") is not False:
+        yield "lacks allowPrivilegeEscalation: false"
+    if "ALL" not in texts(context, "capabilities", "drop"):
+        yield "does not drop ALL capabilities"
+    if added := sorted(set(texts(context, "capabilities", "add")) - {"NET_BIND_SERVICE"}):
+        yield f"adds {' and '.join(added)}"
+    for key, forbidden in (("privileged", True), ("runAsNonRoot", False), ("runAsUser", 0), ("procMount", "Unmasked")):
+        if at(context, key) == forbidden:
+            yield f"has {key}: {json.dumps(forbidden)}"
+    for key in ("seccompProfile", "appArmorProfile"):
+        if text(context, key, "type") == "Unconfined":
+            yield f"has an Unconfined {key}"
