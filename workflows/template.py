@@ -14,7 +14,7 @@ from hera.workflows.parameter import Parameter
 from guards.parameters import ASKED, SCOPES, ParameterSpec, Scope
 from guards.shared import suspension
 from guards.shared.durations import parse_duration
-from guards.shared.hooks import CALL, Phase
+from guards.shared.hooks import CALL
 from guards.shared.naming import (
     DRILL_TEMPLATE,
     RUN_KEPT,
@@ -24,11 +24,11 @@ from guards.shared.naming import (
     run_metadata,
 )
 from guards.shared.semaphore import ENFORCED
-from guards.shared.stages import CONCLUDE
+from guards.shared.stages import NOT_TERMINATED
 from guards.shared.trials import DRILL, ROWS, SIDECAR, TRIALS
-from workflows.manifests import hooks, scopes, talosctl, trials
+from workflows.manifests import ending, hooks, scopes, talosctl, trials
 from workflows.manifests.expressions import TOLERATED, output_of, pasted
-from workflows.manifests.isolated import Script, Step, Steps, Suspend, WorkflowTemplate, isolated
+from workflows.manifests.isolated import Script, Step, Steps, WorkflowTemplate, isolated
 from workflows.manifests.key_order import in_reading_order
 from workflows.manifests.metadata import DRILLER, PART_OF, RUNNER, Manifest
 from workflows.manifests.metrics import FIGURES, METRICS
@@ -67,15 +67,11 @@ DRILL_KEPT = timedelta(days=1)
 NAMED = 20
 """The maximum number of enforced clusters listed in the template's description."""
 
-FINISH = "finish"
-"""Name of the exit handler template if the config file has `afterRollout` hooks."""
-
 CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.clusterName}}"
 
 # Parameters are text pasted into an expression: unquoted, `control-plane` is a subtraction.
 # A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait for ever.
 ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
-CONTROL_PLANE_DONE = "'{{steps.control-plane.status}}' in ('Succeeded', 'Skipped')"
 STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
 """The Argo `when` condition for rolling out the workers.
 
@@ -104,21 +100,22 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
     with _workflow_template(site) as template:
         preflight = _preflight(site)
         control_plane, workers = _scopes(site, preflight)
-        not_terminated = Suspend(name="not-terminated", duration="1s")
+        last = ending.last_step(site)
         _exit_handler(site)
 
         with Steps(name="rollout"):
-            _try_sidecar(site)
-            _call("preflight", preflight)
-            if _tries_hooks(site):  # without `continueOn`: no step that grants permits may follow a failure
+            sidecar_works = [_has_not_failed(SIDECAR)] if talosctl.image(site) else []
+            if sidecar_works:
+                _call_trials(SIDECAR, trials.OF_THE_SIDECAR)
+            _call("preflight", preflight, *sidecar_works)
+            rolls = [ROLL]
+            if _tries_hooks(site):
                 call = output_of("preflight", CALL)
-                named = pasted(f"({call}) != ''")
-                Step(name=TRIALS, template=TRIALS, arguments={CALL: pasted(call)}, when=f"{ROLL} && {named}")
-            _call("control-plane", control_plane, ROLL, without(Scope.WORKERS))
-            _call("workers", workers, ROLL, without(Scope.CONTROL_PLANE), *_control_plane_done(site))
-            # `argo terminate` skips the exit handler, and a shutdown fails every Suspend node. Without this step a
-            # run that was terminated in mid-rollout would be Succeeded.
-            Step(name="not-terminated", template=not_terminated)
+                _call_trials(TRIALS, pasted(call), ROLL, pasted(f"({call}) != ''"))
+                rolls.append(_has_not_failed(TRIALS))
+            _call("control-plane", control_plane, *rolls, without(Scope.WORKERS))
+            _call("workers", workers, *rolls, without(Scope.CONTROL_PLANE), *_control_plane_done(site))
+            Step(name=NOT_TERMINATED, template=last)
     tried = of_hooks if _tries_hooks(site) else []
     more = [*of_hooks, *(trials.templates(site, tried, drill=False) if tried or talosctl.image(site) else [])]
     return _completed(site, template, RUN_KEPT, more, hooks.workflow_fields(site))
@@ -151,7 +148,8 @@ def of_drills(site: Site, of_hooks: list[Manifest]) -> Manifest:
     ) as template:
         first = step(site, DRILL, output(ROWS, "[]"), output(CALL, ""), evaluates=True)
         with Steps(name="all"):
-            _try_sidecar(site)
+            if talosctl.image(site):
+                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR})
             Step(name=DRILL, template=first)
             Step(name=TRIALS, template=TRIALS, arguments={CALL: pasted(output_of(DRILL, CALL))})
     return _completed(site, template, DRILL_KEPT, tried, {})
@@ -161,9 +159,14 @@ def _tries_hooks(site: Site) -> bool:
     return site.try_hooks and site.has_hooks
 
 
-def _try_sidecar(site: Site) -> None:
-    if talosctl.image(site):
-        Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR})
+def _has_not_failed(name: str) -> str:
+    return f"'{{{{steps.{name}.status}}}}' in ('Succeeded', 'Skipped')"
+
+
+def _call_trials(name: str, call: str, *conditions: str) -> None:
+    """Add a step that runs trials. The Workflow continues after its failure, so later steps must check its status."""
+    when = " && ".join(conditions) or None
+    Step(name=name, template=TRIALS, arguments={CALL: call}, when=when, continue_on=TOLERATED)
 
 
 def _call(name: str, template: Script | Steps, *conditions: str) -> None:
@@ -177,9 +180,8 @@ def _call(name: str, template: Script | Steps, *conditions: str) -> None:
 
 
 def _control_plane_done(site: Site) -> tuple[str, ...]:
-    return (
-        (CONTROL_PLANE_DONE, STILL_ROLLING) if site.suspends or site.max_concurrent_clusters else (CONTROL_PLANE_DONE,)
-    )
+    done = _has_not_failed(Scope.CONTROL_PLANE)
+    return (done, STILL_ROLLING) if site.suspends or site.max_concurrent_clusters else (done,)
 
 
 def _preflight(site: Site) -> Script:
@@ -209,27 +211,10 @@ def _asks_to_wait(site: Site) -> list[Parameter]:
 
 
 def _exit_handler(site: Site) -> None:
-    """Define the Workflow's exit handler.
-
-    The `afterRollout` hooks are part of it, because the exit handler is the only thing that Argo still runs after `argo
-    stop`.
-    """
+    """Define the Workflow's exit handler. It is a single pod, whose message Argo makes that of a failed run."""
     figures = [output(name, "0") for name in FIGURES]
     stored = [stored_timeline()] if site.argo.artifacts else []
-    report = step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
-    if not site.hooks_in(Phase.AFTER_ROLLOUT):
-        return
-    conclude, call = step(site, CONCLUDE, output(CALL, ""), tells=False), output_of(CONCLUDE, CALL)
-    with Steps(name=FINISH, title=FINISH):
-        Step(name=CONCLUDE, template=conclude, continue_on=TOLERATED)
-        Step(
-            name=Phase.AFTER_ROLLOUT.template,
-            template=Phase.AFTER_ROLLOUT.template,
-            arguments={CALL: pasted(call)},
-            when=pasted(f"({call}) != ''"),
-            continue_on=TOLERATED,
-        )
-        Step(name="report", template=report)
+    step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
 
 
 def _completed(site: Site, own: WorkflowTemplate, kept: timedelta, more: list[Manifest], fields: Manifest) -> Manifest:
@@ -257,7 +242,7 @@ def _workflow_template(site: Site) -> WorkflowTemplate:
         annotations={"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description},
         entrypoint="rollout",
         arguments=[_argument(knob, site) for knob in ASKED],
-        hooks={"exit": models.LifecycleHook(template=FINISH if site.hooks_in(Phase.AFTER_ROLLOUT) else "report")},
+        hooks=ending.lifecycle_hooks(site),
         synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=CLUSTER)]),
         workflow_metadata=models.WorkflowMetadata(
             **run_metadata(_value_of("clusterName"), _value_of("clusterNamespace"), _value_of("scope"))

@@ -34,6 +34,8 @@ Argo template `next` outputs them, and the template `machine` takes them as inpu
 """
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
+NOT_TERMINATED, ENDING = "not-terminated", "ending"
+"""The name of the entrypoint's last step, and of its template if there are `afterRollout` hooks."""
 REFERENCED = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
 

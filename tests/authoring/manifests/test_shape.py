@@ -52,6 +52,12 @@ def test_top_level_steps_are_the_same_for_every_configuration(built: Template) -
     assert names(steps(built)) == [*STEPS, "not-terminated"]
 
 
+def test_message_of_a_failed_run_comes_from_the_report_pod(built: Template) -> None:
+    """Argo would take that of a failed entrypoint first, and the message of a Steps template is "child failed"."""
+    assert "script" in part(built, built["spec"]["onExit"])
+    assert all("continueOn" in step for step in steps(built)[:-1])
+
+
 def test_every_pod_names_its_service_account(built: Template) -> None:
     """Each pod template must set its ServiceAccount, because with hooks the Workflow's default is the hooks'
     ServiceAccount.
@@ -73,7 +79,8 @@ def test_max_concurrent_clusters_semaphore_is_set_on_the_queue_steps_and_not_on_
 
 def test_workflow_template_has_no_unused_or_missing_templates(built: Template) -> None:
     spec = built["spec"]
-    called = {step["template"] for each in spec["templates"] for group in each.get("steps", []) for step in group}
+    calls = [step for each in spec["templates"] for group in each.get("steps", []) for step in group]
+    called = {each["template"] for step in calls for each in (step, *step.get("hooks", {}).values())}
     assert sorted(names(spec["templates"])) == sorted({spec["entrypoint"], spec["onExit"], *called})
 
 

@@ -84,7 +84,9 @@ def test_no_step_that_grants_permits_follows_failed_trials(tmp_path: Path) -> No
     site = site_with(tmp_path, given, tryHooks=True, preconditions={"talosctl": {"tag": "v1.12.6"}})
     steps = [step for (step,) in by_name(build(site))["rollout"]["steps"]]
     assert [step["name"] for step in steps[:5]] == ["talosctl", "preflight", "trials", "control-plane", "workers"]
-    assert [step["name"] for step in steps[:3] if "continueOn" in step] == ["preflight"]
+    assert all("continueOn" in step for step in steps[:5])  # or the run's message would be "child failed"
+    for later, trials in ((steps[1], "talosctl"), (steps[3], "trials"), (steps[4], "trials")):
+        assert f"'{{{{steps.{trials}.status}}}}' in ('Succeeded', 'Skipped')" in later["when"].split(" && ")
     assert [step["name"] for step in by_name(build(site))["trials"]["steps"][0] if "continueOn" in step] == ["try"]
 
 

@@ -105,7 +105,7 @@ def test_failing_hook_in_any_phase_fails_the_run_and_is_named_in_the_message(new
         direct(lab, **{phase: "fail"})
         run = lab.submit("workers")
         lab.finish(run, 3, "hook")
-        assert f"{phase} hook note failed" in run.message
+        assert f"{phase} hook note failed" in run.workflow()["status"]["message"]
         assert calls(lab, run)[-1]["outcome"] == ("succeeded" if phase == "afterRollout" else "failed")
         return run
 
@@ -212,9 +212,9 @@ def test_after_rollout_hook_is_told_whether_the_run_was_stopped_or_failed(
 
     direct(lab)
     earlier = len(calls(lab, run))
-    lab.argo("retry", run)  # repeats only the exit handler
+    lab.argo("retry", run)  # repeats only the report
     lab.finish(run, 3, "hook")
-    assert [(each["phase"], each["outcome"]) for each in calls(lab, run)[earlier:]] == [("afterRollout", "failed")]
+    assert calls(lab, run)[earlier:] == []
     assert [each.machine for each in lab.seen.departures] == [first]
     assert lab.seen.violations() == []
 

@@ -1,0 +1,60 @@
+"""The Argo templates that end a run: the step `not-terminated`, and the `afterRollout` hooks.
+
+The hooks are not part of the Workflow's exit handler. Its message becomes the run's, and that of a Steps template is
+always "child failed". They are the exit handler of a step instead, which Argo also runs after `argo stop`.
+"""
+
+from hera.workflows import models
+
+from guards.shared.hooks import CALL, Phase
+from guards.shared.stages import CONCLUDE, ENDING, NOT_TERMINATED
+from workflows.manifests.expressions import TOLERATED, output_of, pasted
+from workflows.manifests.isolated import Step, Steps, Suspend
+from workflows.manifests.steps import output, step
+from workflows.site import Site
+
+FINISH = "finish"
+"""The name of the template that runs the `afterRollout` hooks."""
+
+
+def last_step(site: Site) -> Suspend | Steps:
+    """Return the template of the entrypoint's last step.
+
+    `argo terminate` skips the exit handler, and a shutdown fails every Suspend node. Without this step, a run that was
+    terminated in mid-rollout or during its `afterRollout` hooks would be Succeeded.
+    """
+    not_terminated = Suspend(name=NOT_TERMINATED, duration="1s")
+    if not site.hooks_in(Phase.AFTER_ROLLOUT):
+        return not_terminated
+    finish, ended = _finish(site), Suspend(name="ended", duration="0s")
+    afterwards = {"exit": models.LifecycleHook(template=finish.name)}
+    with Steps(name=ENDING) as ending:
+        Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
+        Step(name=NOT_TERMINATED, template=not_terminated)
+    return ending
+
+
+def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
+    """Return the Workflow's lifecycle hooks.
+
+    A failed step that the user has added keeps the entrypoint from reaching its last step, which then runs from here.
+    """
+    hooks = {"exit": models.LifecycleHook(template="report")}
+    if site.hooks_in(Phase.AFTER_ROLLOUT):
+        cut_short = f"""workflow.status in ['Failed', 'Error'] && !(workflow.failures contains '{NOT_TERMINATED}')"""
+        hooks["cut-short"] = models.LifecycleHook(template=ENDING, expression=cut_short)
+    return hooks
+
+
+def _finish(site: Site) -> Steps:
+    conclude, call = step(site, CONCLUDE, output(CALL, ""), tells=False), output_of(CONCLUDE, CALL)
+    with Steps(name=FINISH, title=FINISH) as finish:
+        Step(name=CONCLUDE, template=conclude, continue_on=TOLERATED)
+        Step(
+            name=Phase.AFTER_ROLLOUT.template,
+            template=Phase.AFTER_ROLLOUT.template,
+            arguments={CALL: pasted(call)},
+            when=pasted(f"({call}) != ''"),
+            continue_on=TOLERATED,
+        )
+    return finish
