@@ -386,8 +386,8 @@ class BackstopParameters(BaseModel):
 class RoundParameters(BaseModel):
     """The parameters of `python -m guards round`.
 
-    That command runs in a pod that waits until one stage of a machine's replacement, such as the soak time, is over.
-    This makes the stage visible as a step in the Argo UI. An invalid value raises `pydantic.ValidationError`.
+    That command runs in a pod that follows a machine's replacement, so that Argo shows it and runs its hooks. An
+    invalid value raises `pydantic.ValidationError`.
     """
 
     model_config = ConfigDict(
@@ -397,9 +397,10 @@ class RoundParameters(BaseModel):
     cluster_name: Name
     cluster_namespace: Name
     scope: Scope
-    round: Count = Field(description="With a stage, the number of the round; otherwise its position in the sequence.")
+    round: Count = Field(description="With a stage, the number of the round.")
     sequence: str = Field(description="The id of the rounds that this one belongs to.")
     stage: Stage | None = Field(None, description="The stage to wait in. Without one, wait for the next round.")
+    chained: bool = Field(False, description="Wait until hooks are due or the following round begins, and pass it on.")
     contract: str = CONTRACT
     workflow_name: OptionalName
     workflow_namespace: OptionalName

@@ -45,7 +45,7 @@ class Round:
     stages: tuple[Stage, ...] = ()
     """The optional stages that this machine's replacement has, such as a soak time or health checks.
 
-    The Argo UI shows each one as a separate step.
+    The Argo UI shows them among the inputs of the machine's node.
     """
     calls: Mapping[Phase, str] = field(default_factory=dict)
     """The hooks to run now for this machine, keyed by hook phase such as `beforeMachine`.

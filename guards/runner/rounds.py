@@ -1,4 +1,4 @@
-"""The subcommand `round`, whose pod waits for the next round, or for the end of one of its stages.
+"""The subcommand `round`, whose pod waits until hooks are due or the next round begins.
 
 The pod learns how far the replacement has come by reading the Cluster's Lease. It never writes to the Lease.
 """
@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
+from itertools import chain
 
 from guards.core.rounds import Round
 from guards.core.run_state import RunState
@@ -23,7 +24,7 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import RoundParameters
 from guards.shared.naming import lease_name
-from guards.shared.stages import MACHINE, NUMBER, POOL, ROUND, STAGES, Stage, display_name
+from guards.shared.stages import FIELDS, MACHINE, NO_ROUND, NUMBER, POOL, ROUND, SEPARATOR, STAGES, Stage, display_name
 
 SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
 """The minimum and maximum interval at which a round's pod polls the Lease.
@@ -50,54 +51,71 @@ class Seen:
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the stage in `parameters.stage` has ended or, without one, until the next round begins."""
+    """Follow the round `parameters.round` from `parameters.stage` on or, without a stage, wait for the next round."""
+    polls = _polls(cluster, clock, journal, parameters)
     try:
-        follow = _stage if parameters.stage else _next
-        result = follow(cluster, clock, journal, parameters)
+        if parameters.stage:
+            result = _stage(polls, clock, journal, parameters)
+        else:
+            result = _next(polls, shown(_nodes(cluster, parameters)), journal, parameters)
     except KubeError as error:
         result = Result(error.exit, str(error))
     return journal.end(clock.now(), result)
 
 
-def _next(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until the next round begins, then write its details as Argo output parameters.
+def _next(polls: Iterator[Seen], last: int, journal: Journal, parameters: RoundParameters) -> Result:
+    """Wait until a round after the number `last` begins, then write its details as Argo output parameters.
 
-    The details include the machine's name, its pool, and which optional steps (such as the soak) the Argo UI should
-    show for it. A round that was abandoned while it was still being prepared is skipped.
+    A round that was abandoned while it was still being prepared is skipped.
     """
-    last = shown(_nodes(cluster, parameters))
-    for seen in _polls(cluster, clock, journal, parameters):
+    for seen in polls:
         later = (each for each in seen.rounds if each.number > last)
         if found := next((each for each in later if not each.abandoned or each.stage.rank > Stage.PREPARE.rank), None):
-            journal.outputs(
-                {MACHINE: display_name(found.machine), NUMBER: str(found.number), POOL: found.pool}
-                | {STAGES: " ".join(found.stages), ROUND: f"{parameters.sequence} {parameters.round + 1}"}
-                | _calls(found)
-            )
+            values = {MACHINE: display_name(found.machine), NUMBER: str(found.number), POOL: found.pool}
+            values |= {STAGES: " ".join(found.stages)} | _calls(found)
+            packed = SEPARATOR.join(values.get(name, "") for name in FIELDS)
+            longer = f"{parameters.sequence} {parameters.round + 1}"  # lengthens the loop of an earlier template
+            journal.outputs({ROUND: packed if parameters.chained else longer})
+            if not parameters.stage:
+                journal.outputs(values)
             return Result(Exit.DONE, f"{found.machine} is next")
-        if seen.step_phase == "Succeeded":
-            return Result(Exit.DONE, "no further machine")
         if seen.step_phase:
             break
+    if parameters.chained:
+        journal.outputs({ROUND: NO_ROUND})
+    if seen.step_phase == "Succeeded":
+        return Result(Exit.DONE, "no further machine")
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
 
 
-def _stage(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    stage, why = parameters.stage or Stage.DONE, f"the step {parameters.scope} has ended"
-    for seen in _polls(cluster, clock, journal, parameters):
+def _stage(polls: Iterator[Seen], clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
+    why = f"the step {parameters.scope} has ended"
+    for seen in polls:
         current = next((each for each in seen.rounds if each.number == parameters.round), None)
-        if current and not current.abandoned and current.stage.rank > stage.rank:
-            journal.outputs(_calls(current))
-            return Result(Exit.DONE, f"{current.machine}: {stage} has ended")
         if current and current.abandoned:
             why = current.abandoned
             break
+        if current and current.finished and parameters.chained:
+            journal.say(clock.now(), f"{current.machine}: complete; waiting for the next machine")
+            following = _next(chain([seen], polls), current.number, journal, parameters)
+            return Result(Exit.DONE, f"{current.machine}: complete; {following.sentence}")
+        if current and _has_left_stage(current, parameters):
+            journal.outputs(_calls(current))
+            return Result(Exit.DONE, f"{current.machine}: {parameters.stage} has ended")
         if seen.step_phase:
             break
-        if seen.rounds and current is None:
+        if current:
+            journal.say(clock.now(), f"{current.machine}: {current.stage}")
+        elif seen.rounds:
             why = "the step has started again"
             break
     return Result(Exit.REFUSED, f"not complete: {why}")
+
+
+def _has_left_stage(current: Round, parameters: RoundParameters) -> bool:
+    """Return whether the pod must end before its round does. The template of an earlier release has a pod per stage."""
+    later = current.stage.rank > (parameters.stage or Stage.DONE).rank
+    return later and (current.stage.runs_hooks or not parameters.chained)
 
 
 def _calls(current: Round) -> dict[str, str]:

@@ -3,35 +3,32 @@
 import re
 from enum import StrEnum
 
+from guards.shared.hooks import Phase
+
 ROUNDS = "rounds"
-"""The name of the Argo Steps template that loops over the rounds.
+"""The name of the Argo Steps template for a batch of rounds.
 
 It runs in parallel with the step `control-plane` or `workers`.
 """
 ROUND = "round"
 """The name of the Argo Steps template for one round.
 
-Two other things have the same name: the subcommand that the template's pods run, and the global Workflow output that
-makes the Workflow loop over one more machine.
+Two other things have the same name: the subcommand that the template's pods run, and the parameter with which they
+pass on the following round.
 """
 MACHINE = "machine"
-"""The name of the Argo Steps template for the stages of a round.
-
-It has one step for each stage, such as the hooks or the soak time. The Argo UI shows it under the Machine's name.
-"""
+"""The name of the Argo Steps template for a round's hooks and pods. The Argo UI shows it under the Machine's name."""
 NEXT, STAGE = "next", "stage"
-"""The names of two Argo Script templates whose pods wait, so that the Argo UI shows a machine's progress as running
-steps.
+"""The names of the two Argo Script templates whose pods follow the rounds in the Lease.
 
-A `next` pod waits until the next machine's replacement begins. A `stage` pod waits until one part of a replacement,
-such as the soak time, is over.
+A `next` pod waits for a round to begin. A `stage` pod waits until its round's `afterMachine` hooks are due, or else
+until the round has ended and the following one begins.
 """
 NUMBER, POOL, STAGES = "number", "pool", "stages"
-"""The names of three Argo parameters that describe one machine's replacement.
-
-They hold its sequence number, its pool, and the stages to display in the Argo UI, such as `replace` and `soak`. The
-Argo template `next` outputs them, and the template `machine` takes them as inputs.
-"""
+"""The names of three inputs of the template `machine`: the round's number, its pool, and its optional stages."""
+FIELDS = (NUMBER, MACHINE, POOL, STAGES, Phase.BEFORE_ROLLOUT.template, Phase.BEFORE_MACHINE.template)
+SEPARATOR, NO_ROUND = ";", "none"
+"""The parameter `round` holds the FIELDS of a round with SEPARATOR between them, or NO_ROUND after the last one."""
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 NOT_TERMINATED, ENDING = "not-terminated", "ending"
@@ -41,9 +38,10 @@ REFERENCED = "referenced"
 
 
 class Stage(StrEnum):
-    """The stages of one machine's replacement, in order. Each value is the name of the stage's Argo node."""
+    """The stages of one machine's replacement, in order."""
 
     CHECK_BEFORE = "check-before"
+    """Only in the Leases and Workflows of earlier releases."""
     PREPARE = "prepare"
     """The stage in which the `beforeRollout` and `beforeMachine` hooks run, before the machine is removed."""
     REPLACE = "replace"

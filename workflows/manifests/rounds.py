@@ -1,104 +1,127 @@
-"""The Argo templates of the rounds."""
+"""The Argo templates of the rounds.
 
-from hera.workflows import models
+The number of rounds is not known in advance, so they run in batches that call themselves. A round's last pod also waits
+for the following round, and passes it on in the parameter `round`. An empty value means that this is not known.
+"""
+
 from hera.workflows.parameter import Parameter
 
 from guards.shared.hooks import CALL, Phase
-from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, ROUND, ROUNDS, STAGE, STAGES, Stage
-from workflows.manifests.expressions import TOLERATED, given, inputs, output_of, pasted
+from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
+from workflows.manifests.expressions import TOLERATED, given, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps
 from workflows.manifests.steps import OWN, RETRY, output, script
 from workflows.site import Site
 
-_BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
-_LAST = f"workflow.outputs?.parameters?.{ROUND} ?? ''"
-_PREFIX = "inputs.parameters.id + ' '"
-_LENGTH = pasted(f"({_LAST}) startsWith {_PREFIX} ? sprig.trimPrefix({_PREFIX}, {_LAST}) : '1'")
-"""The Argo expression for the length of the `withSequence` loop over the machines to replace.
+BATCH = 5
+"""The number of rounds in a batch. Each one that is not needed costs a skipped node."""
+LEVELS = 12
+"""How deeply batches nest.
 
-The number of machines is not known in advance. So the length starts at 1, and grows by one whenever an iteration finds
-a machine to replace. This works because Argo evaluates the expression again at each reconciliation.
+Argo allows 100 nested calls, of which a run's suspensions may take half. A batch calls itself twice, so these levels
+hold 4,095 batches, more than fit into a Workflow.
 """
+
+_BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
+_GIVEN = f"inputs.parameters.{ROUND}"
 
 
 def rounds(site: Site) -> Steps:
-    """Return the Argo template that loops over the rounds.
+    """Return the Argo template of a batch of rounds.
 
-    It runs in parallel with the step that supervises the rollout, and stops when that step ends.
+    It runs in parallel with the step that supervises the rollout, and stops when that step ends. That step decides what
+    a failure means, so a batch never fails. After a failed round, the next batch starts with a `next` pod.
     """
-    one = _round(site)
-    with Steps(name=ROUNDS, inputs=inputs("id", "scope"), parallelism=1) as sequence:
-        Step(
-            name=ROUND,
-            template=one,
-            with_sequence=models.Sequence(start=models.IntOrString(root="1"), end=models.IntOrString(root=_LENGTH)),
-            arguments={"position": "{{item}}", **given("id", "scope")},
-            continue_on=TOLERATED,  # the step beside the rounds decides what a failure means
-        )
-    return sequence
+    first, one = _pod(site, NEXT, [name for name in FIELDS if name not in _calls(*_BEFORE)]), _round(site)
+    optional = [Parameter(name=ROUND, default=""), Parameter(name="levels", default=str(LEVELS))]
+    with Steps(name=ROUNDS, inputs=[*inputs("id", "scope"), *optional]) as batch:
+        Step(name=NEXT, template=first, arguments=_of_pod("0"), when=pasted(f"{_GIVEN} == ''"), continue_on=TOLERATED)
+        following = latest = f"{_GIVEN} != '' ? {_GIVEN} : ({_or_none(NEXT)})"
+        for name in (f"{ROUND}-{letter}" for letter in "abcdefghij"[:BATCH]):
+            Step(
+                name=name,
+                template=one,
+                arguments={ROUND: pasted(following), "position": _field(following, NUMBER), **given("id", "scope")},
+                when=pasted(f"({following}) not in ['', '{NO_ROUND}']"),
+                continue_on=TOLERATED,
+            )
+            following = output_of(name, ROUND)
+            latest = _unless_skipped(name, following, latest)
+        for name in ("more", "rest"):
+            deeper = {ROUND: pasted(latest), "levels": pasted("asInt(inputs.parameters.levels) - 1")}
+            Step(
+                name=name,
+                template=ROUNDS,
+                arguments=deeper | given("id", "scope"),
+                when=pasted(f"({latest}) != '{NO_ROUND}' && inputs.parameters.levels != '1'"),
+                continue_on=TOLERATED,
+            )
+            latest = _unless_skipped(name, output_of(name, ROUND, NO_ROUND), latest)
+    batch.outputs = outputs(round=latest)
+    return batch
+
+
+def _or_none(step: str) -> str:
+    """Return an expression for a step's output `round`, or NO_ROUND if it has none, so that no loop can spin."""
+    return f"({output_of(step, ROUND)}) != '' ? ({output_of(step, ROUND)}) : '{NO_ROUND}'"
+
+
+def _unless_skipped(step: str, value: str, otherwise: str) -> str:
+    # Argo first tries an expression before any step has run. With `?.status`, that try would succeed.
+    return f"steps['{step}'].status != 'Skipped' ? ({value}) : ({otherwise})"
+
+
+def _field(round_: str, name: str) -> str:
+    return pasted(f"sprig.splitList('{SEPARATOR}', {round_})[{FIELDS.index(name)}]")
+
+
+def _calls(*phases: Phase) -> list[str]:
+    return [phase.template for phase in phases]
 
 
 def _round(site: Site) -> Steps:
-    before = [phase.template for phase in _BEFORE if site.hooks_in(phase)]
-    found = [MACHINE, NUMBER, POOL, STAGES, *before]
-    lengthens = output(ROUND, "{{inputs.parameters.sequence}} {{inputs.parameters.round}}")
-    lengthens.global_name = ROUND
-    choose = _pod(site, NEXT, [*(output(name, "") for name in found), lengthens])
-    machine = _machine(site, found)
+    unused = _calls(*(phase for phase in _BEFORE if not site.hooks_in(phase)))
+    fields = [name for name in FIELDS if name not in unused]
+    machine = _machine(site, fields)
     with Steps(
-        name=ROUND, inputs=inputs("position", "id", "scope"), title="round-{{inputs.parameters.position}}"
+        name=ROUND,
+        inputs=inputs("position", ROUND, "id", "scope"),
+        outputs=outputs(round=output_of(MACHINE, ROUND)),
+        title="round-{{inputs.parameters.position}}",
     ) as one:
-        Step(name=NEXT, template=choose, arguments=_of_pod("{{inputs.parameters.position}}"))
-        Step(
-            name=MACHINE,
-            template=machine,
-            arguments={name: pasted(output_of(NEXT, name)) for name in found} | given("id", "scope"),
-            when=pasted(f"({output_of(NEXT, MACHINE)}) != ''"),
-        )
+        arguments = {name: _field(_GIVEN, name) for name in fields} | given("id", "scope")
+        Step(name=MACHINE, template=machine, arguments=arguments)
     return one
 
 
-def _machine(site: Site, found: list[str]) -> Steps:
-    phases = [phase for phase in (*_BEFORE, Phase.AFTER_MACHINE) if site.hooks_in(phase)]
-    pod = _pod(site, STAGE, [output(phase.template, "") for phase in phases], "{{inputs.parameters.stage}}")
+def _machine(site: Site, fields: list[str]) -> Steps:
+    """Return the template of one machine's hooks and pods. Only `afterMachine` hooks make a second pod necessary."""
+    after = [Phase.AFTER_MACHINE] if site.hooks_in(Phase.AFTER_MACHINE) else []
+    pod = _pod(site, STAGE, _calls(*after), "{{inputs.parameters.stage}}")
 
-    def stage(which: Stage) -> None:
-        planned = pasted(f"'{which}' in sprig.splitList(' ', inputs.parameters.{STAGES})")
+    def stage(which: Stage, when: str | None = None) -> None:
         arguments = {"stage": str(which), **_of_pod(f"{{{{inputs.parameters.{NUMBER}}}}}")}
-        Step(name=str(which), template=pod, arguments=arguments, when=None if which is Stage.REPLACE else planned)
+        Step(name=str(which), template=pod, arguments=arguments, when=when)
 
-    def hooks(phase: Phase, after: Stage) -> None:
-        """Add the Argo step that runs the hooks of `phase`, such as `beforeMachine`.
+    def hooks(phase: Phase, call: str) -> str:
+        called = pasted(f"({call}) != ''")
+        Step(name=phase.template, template=phase.template, arguments={CALL: pasted(call)}, when=called)
+        return called
 
-        `after` names the preceding step, whose output holds the hooks' arguments. If that step was skipped, the
-        arguments come from the enclosing template's inputs.
-        """
-        call = output_of(after, phase.template)
-        if phase in _BEFORE:
-            # Argo first tries the expression before any step has run. With `?.status`, that try would succeed.
-            call = f"steps['{after}'].status == 'Succeeded' ? ({call}) : inputs.parameters['{phase.template}']"
-            call = call if site.has_checks else f"inputs.parameters['{phase.template}']"
-        if phase in phases:
-            Step(
-                name=phase.template,
-                template=phase.template,
-                arguments={CALL: pasted(call)},
-                when=pasted(f"({call}) != ''"),
-            )
-
-    with Steps(name=MACHINE, inputs=inputs(*found, "id", "scope"), title="{{inputs.parameters.machine}}") as machine:
-        if site.has_checks:
-            stage(Stage.CHECK_BEFORE)
-        hooks(Phase.BEFORE_ROLLOUT, Stage.CHECK_BEFORE)
-        hooks(Phase.BEFORE_MACHINE, Stage.CHECK_BEFORE)
+    following = output_of(Stage.REPLACE, ROUND)
+    if after:
+        following = _unless_skipped(Stage.AVAILABLE, output_of(Stage.AVAILABLE, ROUND), following)
+    with Steps(
+        name=MACHINE,
+        inputs=inputs(*fields, "id", "scope"),
+        outputs=outputs(round=following),
+        title="{{inputs.parameters.machine}}",
+    ) as machine:
+        for phase in filter(site.hooks_in, _BEFORE):
+            hooks(phase, f"inputs.parameters['{phase.template}']")
         stage(Stage.REPLACE)
-        hooks(Phase.AFTER_MACHINE, Stage.REPLACE)
-        if Phase.AFTER_MACHINE in phases:
-            stage(Stage.AVAILABLE)
-        if site.soaks:
-            stage(Stage.SOAK)
-        if site.has_checks:
-            stage(Stage.CHECK)
+        for phase in after:
+            stage(Stage.AVAILABLE, when=hooks(phase, output_of(Stage.REPLACE, phase.template)))
     return machine
 
 
@@ -106,8 +129,9 @@ def _of_pod(number: str) -> dict[str, str]:
     return {"round": number, "sequence": "{{inputs.parameters.id}}", **given("scope")}
 
 
-def _pod(site: Site, name: str, outputs: list[Parameter], title: str = "") -> Script:
+def _pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
-    fixed = [Parameter(name=key, value=value) for key, value in (cluster | OWN).items()]
+    fixed = [Parameter(name=key, value=value) for key, value in (cluster | OWN | {"chained": "true"}).items()]
     asked = inputs("round", "sequence", "scope", *(["stage"] if name == STAGE else []))
-    return script(site, ROUND, [*asked, *fixed], name=name, title=title, outputs=outputs or None, retry_strategy=RETRY)
+    written = [output(each, "") for each in (*results, ROUND)]
+    return script(site, ROUND, [*asked, *fixed], name=name, title=title, outputs=written, retry_strategy=RETRY)

@@ -10,7 +10,7 @@ from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
 from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, run_in_call
-from guards.shared.stages import MACHINE, NEXT, NUMBER, POOL, REFERENCED, ROUNDS
+from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
 """The size in bytes of a Workflow's `status.compressedNodes` at which no further round starts.
@@ -56,8 +56,7 @@ def display_of(workflow: Object, nodes: Object) -> Display:
 
 def shown(nodes: Object) -> int:
     """Return the number of the latest round that Argo has started, or 0."""
-    chosen = (node for node in nodes.values() if (template_of(node), text(node, "phase")) == (NEXT, "Succeeded"))
-    return max((_number(output(node, NUMBER)) for node in chosen), default=0)
+    return max((_number(input_of(node, NUMBER)) for node in _of_template(nodes, MACHINE)), default=0)
 
 
 def pools_shown(nodes: Object) -> list[str]:
