@@ -26,8 +26,9 @@ from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.shared.check_specs import SECRETS_FOLDER, decode
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
+from guards.shared.stages import ROUND
 from guards.shared.suspension import WAIT
-from guards.shared.trials import DRILL
+from guards.shared.trials import DRILL, VERDICT
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 from guards.steps import Environment, run_step
 from guards.talos.ports import TalosMachines
@@ -43,7 +44,9 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
         command = read_command(argv, os.environ)
         client = _client(command, stop)
         try:
-            return _step(command, client, journal, stop)
+            code = _step(command, client, journal, stop)
+            _end_progress(command, code, client, journal)
+            return code
         finally:
             client.close()
     except BadInput as error:
@@ -99,11 +102,15 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         environment = replace(environment, tools=_tools(stop))
     if command.verb in ("preflight", *SCOPES, WAIT):
         environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
-    result = run_step(command.verb, environment, parameters)
-    if parameters.enforce and command.verb in (*SCOPES, WAIT) and result.exit is Exit.DONE and NODE_ID in os.environ:
+    return int(run_step(command.verb, environment, parameters).exit)
+
+
+def _end_progress(command: Command, code: int, client: Client, journal: Journal) -> None:
+    """Withdraw the pod's estimate of the work to come, unless its failure ends the run, which then keeps it."""
+    goes_on = code == Exit.DONE or (command.verb == ROUND and code == Exit.REFUSED)
+    if goes_on and command.verb in ("preflight", VERDICT, *SCOPES, WAIT, ROUND) and NODE_ID in os.environ:
         journal.progress(1, 1)
-        count_as_one(client, parameters.workflow_namespace, os.environ[NODE_ID])
-    return int(result.exit)
+        count_as_one(client, command.parameters.workflow_namespace, os.environ[NODE_ID])
 
 
 def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:

@@ -188,7 +188,9 @@ def _preflight(site: Site) -> Script:
     mode = [output(ENFORCED, "1")] if site.enforced else []
     if _tries_hooks(site):  # an image that does not write the call must fail the trials, not skip them
         mode.append(output(CALL, "e30="))
-    return step(site, "preflight", output(DECISION, "unknown"), *mode, summary(), timeline(), tells=False)
+    return step(
+        site, "preflight", output(DECISION, "unknown"), *mode, summary(), timeline(), tells=False, **EXPECTS_MORE
+    )
 
 
 def _scopes(site: Site, preflight: Script) -> Sequence[Script | Steps]:
@@ -196,9 +198,8 @@ def _scopes(site: Site, preflight: Script) -> Sequence[Script | Steps]:
 
     Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
     """
-    more = EXPECTS_MORE if site.enforced else {}
     supervisors = [
-        step(site, scope, summary(), timeline(), *_asks_to_wait(site), acts=True, **more) for scope in SCOPES
+        step(site, scope, summary(), timeline(), *_asks_to_wait(site), acts=True, **EXPECTS_MORE) for scope in SCOPES
     ]
     if not site.enforced:
         return supervisors

@@ -177,7 +177,7 @@ def supervise(
         ending = without_rounds(poll, verdict.sentence) if verdict.exit is not None else None
         session.renew_and_store(ending or poll)  # persist this poll's state before acting on its verdict
         poller.journal.say(poll.now, *log_lines.lines(verdict))
-        poller.journal.progress(*log_lines.progress(poll))
+        poller.journal.progress(*log_lines.weighted_progress(poll))
         if ending is not None:
             return end_step(verdict, session, ending, notifier)
         for message in (each for each in waiting(poll, verdict, scope) if each.id not in announced):

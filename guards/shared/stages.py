@@ -29,6 +29,8 @@ NUMBER, POOL, STAGES = "number", "pool", "stages"
 FIELDS = (NUMBER, MACHINE, POOL, STAGES, Phase.BEFORE_ROLLOUT.template, Phase.BEFORE_MACHINE.template)
 SEPARATOR, NO_ROUND = ";", "none"
 """The parameter `round` holds the FIELDS of a round with SEPARATOR between them, or NO_ROUND after the last one."""
+MACHINE_WEIGHT = 1000
+"""What a machine counts in a Workflow's progress, where a finished pod counts 1."""
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 NOT_TERMINATED, ENDING = "not-terminated", "ending"

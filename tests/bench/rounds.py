@@ -9,16 +9,16 @@ import json
 import os
 import random
 import re
+import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from ci.cluster import argo, lifecycle, network, pods, processes
-from ci.cluster.settings import KUBECONFIG
+from ci.cluster import argo, network, pods
+from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
 from guards.kube.argo.rounds import FULL
 from tests.bench.gate import cycles, seconds
 from tests.bench.gate_load import requests_per_minute
@@ -29,21 +29,24 @@ from tests.cluster.gate.provision import provisioned
 from tests.cluster.management import Management, Object, wait_for
 
 WORKERS, MACHINES = 4, 300
+INSTANCE = "default-requeue-time"
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 
 
 @contextmanager
-def default_requeue_time() -> Iterator[None]:
-    def restart(program: processes.Program) -> None:
-        with lifecycle.alone():
-            processes.stop(*(each for each in processes.records() if each.name == program.name))
-            processes.run(program)
-
-    restart(replace(argo.controller(), env={"LEADER_ELECTION_DISABLE": "true"}))
-    try:
-        yield
-    finally:
-        restart(argo.controller())
+def default_requeue_time(management: Management) -> Iterator[None]:
+    """Run a second Argo controller with the default requeue time, for the Workflows with the instance ID INSTANCE."""
+    config = {"instanceID": INSTANCE, "metricsConfig": {"enabled": False}}
+    config["executor"] = {"resources": {"requests": {"cpu": "10m", "memory": "32Mi"}}}
+    head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": INSTANCE, "namespace": ARGO_NAMESPACE}}
+    management.apply(json.dumps(head | {"data": {"config": json.dumps(config)}}))
+    command, env = (*argo.controller().argv, "--configmap", INSTANCE), {"LEADER_ELECTION_DISABLE": "true"}
+    with subprocess.Popen(command, env=management.environment | env, stderr=subprocess.DEVNULL) as controller:
+        try:
+            yield
+        finally:
+            controller.kill()
+            management.kubectl("-n", ARGO_NAMESPACE, "delete", "configmap", INSTANCE)
 
 
 def size_with(workflow: Object, machines: int) -> int:
@@ -52,12 +55,12 @@ def size_with(workflow: Object, machines: int) -> int:
     The Argo status nodes of its second replacement are copied, each time with other ids, names and times.
     """
     status, dice = workflow["status"], random.Random(0)
-    own = {key: node for key, node in status["nodes"].items() if ".round(1:2)" in node["name"]}
+    own = {key: node for key, node in status["nodes"].items() if ".round-b" in node["name"]}
     (machine,) = (node["displayName"] for node in own.values() if node.get("templateName") == "machine")
     nodes, results = dict(status["nodes"]), dict(status.get("taskResultsCompletionStatus", {}))
     for number in range(WORKERS, machines):
         suffix = "".join(dice.choices("bcdfghjklmnpqrstvwxz2456789", k=5))
-        text = json.dumps(own).replace("(1:2)", f"({number}:{number + 1})").replace(machine, machine[:-5] + suffix)
+        text = json.dumps(own).replace(".round-b", f".round-{number}").replace(machine, machine[:-5] + suffix)
         for key in own:
             text = text.replace(key, f"{workflow['metadata']['name']}-{dice.getrandbits(32)}")
         shift = timedelta(seconds=1200 * number + dice.randrange(600))
@@ -89,7 +92,7 @@ def rollouts(plain: Lab, hooked: Lab, ungated: Lab) -> Iterator[Row]:
     plain.finish(first)
     hooked.finish(second)
     without = median(cycles(ungated.seen, WEB))
-    for what, lab, run, target in (("without hooks", plain, first, "30 s"), ("with two hooks", hooked, second, "-")):
+    for what, lab, run, target in (("without hooks", plain, first, "30 s"), ("with two hooks", hooked, second, "30 s")):
         each = median(cycles(lab.seen, WEB))
         yield Row(f"added per machine {what}", f"{each - without:.1f} s ({each:.1f} - {without:.1f})", target)
         yield Row("  Ready to next permit", seconds([g.at - g.recovered_at for g in lab.seen.grants[1:]]))
@@ -99,10 +102,12 @@ def rollouts(plain: Lab, hooked: Lab, ungated: Lab) -> Iterator[Row]:
 
 def bench() -> Iterator[Row]:
     image, pools = pods.step_image(), {CP: 1, WEB: WORKERS}
-    with default_requeue_time(), network.inside(), ExitStack() as stack:
+    with network.inside(), ExitStack() as stack:
         folders = [Path(stack.enter_context(TemporaryDirectory())) for _ in range(3)]
         management = Management(KUBECONFIG, folders[0], image.reference, image.manifest, image.archive)
-        options = [{}, {"settings": hooks("beforeMachine", "afterMachine")}, {"enforce": False}]
+        stack.enter_context(default_requeue_time(management))
+        own = {"argo": {"instanceID": INSTANCE}}
+        options = [{"settings": own}, {"settings": own | hooks("beforeMachine", "afterMachine")}, {"enforce": False}]
         labs = (provisioned(management, folder, pools, **each) for folder, each in zip(folders, options, strict=True))
         plain, hooked, ungated = map(stack.enter_context, labs)
         yield from rollouts(plain, hooked, ungated)

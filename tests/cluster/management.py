@@ -175,12 +175,7 @@ class Run:
 
     @property
     def message(self) -> str:
-        """The Workflow's status message, or the report step's message if Argo only names a failed child of the exit
-        handler.
-        """
-        said = str(self.workflow().get("status", {}).get("message", ""))
-        reports = [node.get("message", "") for node in self.nodes("report") if node["type"] == "Pod"]
-        return str(reports[-1]) if said.startswith("child ") and reports else said
+        return str(self.workflow().get("status", {}).get("message", ""))
 
     def ended(self, seconds: float = 300) -> "Run":
         """Wait until the Workflow has ended."""

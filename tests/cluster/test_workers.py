@@ -2,7 +2,6 @@
 TalosControlPlane.
 """
 
-import re
 from collections.abc import Iterator
 
 import pytest
@@ -57,7 +56,7 @@ def test_at_most_one_worker_is_down_at_a_time(rolled: Rolled) -> None:
     assert seen.pairs["control-plane"] == [(0, 0)]
 
 
-def test_argo_progress_of_the_workers_step_is_measured_in_machines_not_pods(rolled: Rolled) -> None:
+def test_finished_step_withdraws_its_estimate_so_that_argo_does_not_count_that_as_done(rolled: Rolled) -> None:
     run, _, _ = rolled
-    pod = [node for node in run.nodes("workers") if node["type"] == "Pod"][-1]
-    assert re.fullmatch(r"[0-3]/3", pod["progress"]), "what the step wrote to $ARGO_PROGRESS_FILE, not Argo's own 1/1"
+    pods = [node for step in ("preflight", "workers") for node in run.nodes(step) if node["type"] == "Pod"]
+    assert {pod["progress"] for pod in pods} == {"1/1"}

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.model import Ready
 from guards.core.poll import Poll
-from guards.core.rollout.messages.log_lines import lines, progress
+from guards.core.rollout.messages.log_lines import MOST_PODS, lines, progress, weighted_progress
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
@@ -43,3 +43,9 @@ def test_progress_counts_machines_that_are_up_to_date_and_ready(machines: tuple,
     assert through_of("workers") == (through, 3)
     assert through_of("control-plane") == (3, 3)
     assert through_of("all") == (through + 3, 6)
+
+
+def test_progress_is_not_ahead_of_the_machines_when_argo_adds_the_finished_pods() -> None:
+    machines = old("w-1"), machine("w-2"), machine("w-3")
+    done, total = weighted_progress(Poll(snapshot(*machines), RunState(started_at=NOON), parameters(scope="workers")))
+    assert 0.65 < done / total < (done + 2 * MOST_PODS) / (total + 2 * MOST_PODS) <= 2 / 3

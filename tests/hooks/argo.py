@@ -19,6 +19,7 @@ from guards.kube.errors import NotFound
 from guards.output.journal import Journal
 from guards.parameters import RoundParameters
 from guards.runner.rounds import run_round
+from guards.shared.stages import FIELDS, NO_ROUND, SEPARATOR
 from guards.steps import Environment, run_step
 from tests.driver import retried
 from tests.gate.judge import Grant, available
@@ -28,7 +29,6 @@ from tests.replacement.lab import Lab
 START, BEFORE, AFTER, END = "beforeRollout", "beforeMachine", "afterMachine", "afterRollout"
 ALL = {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"], END: ["tidy"]}
 TEMPLATES = {START: "before-rollout", BEFORE: "before-machine", AFTER: "after-machine", END: "after-rollout"}
-ORDER = ("check-before", START, BEFORE, "replace", AFTER, "become-available", "soak", "check")
 
 Process = Generator[float, None, object]
 """A simulated process: a generator that yields the number of seconds to sleep."""
@@ -189,37 +189,43 @@ class HookedRun(WatchedRun):
             self.cluster.after(seconds, self._drive, process)
 
     def _sequence(self, rounds: dict, step: dict, **given: str) -> Process:
+        """Run the rounds as one long batch."""
+        following = ""
         for position in range(1, 60):
-            one = self._node(rounds, f"round({position})", "Steps", "round")
-            found = yield from self._pod(one, step, "next", round=str(position), **given)
-            if not (found and found.get("machine")):
-                self._end(one, found is not None)
+            if not following:
+                found = yield from self._pod(rounds, step, "next", place=position, round="0", **given)
+                following = (found or {}).get("round") or NO_ROUND
+            if following == NO_ROUND:
                 self._end(rounds, True)
                 return
-            self._end(one, (yield from self._machine(one, step, found, given)))
+            one = self._node(rounds, "round", "Steps", "round", place=position)
+            found = dict(zip(FIELDS, following.split(SEPARATOR), strict=True))
+            following = yield from self._machine(one, step, found, given)
+            self._end(one, bool(following))
         raise AssertionError("the rounds spin")
 
     def _machine(self, one: dict, step: dict, found: dict[str, str], given: dict[str, str]) -> Process:
-        node = self._node(one, "machine", "Steps", "machine", place=1, **found)
+        """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""
+        node = self._node(one, "machine", "Steps", "machine", **found)
         self.rounds.append(shown := Shown(found["machine"]))
-        calls, ok = found, True
-        for name in ORDER:
-            if ok and (call := calls.get(TEMPLATES.get(name))):
-                ok = yield from self._hooks(node, name, call)
-            elif ok and name in ("replace", *found["stages"].split()):
-                shown.stages.append(name)
-                calls = yield from self._pod(node, step, "stage", round=found["number"], stage=name, **given)
-                calls, ok = calls or {}, calls is not None
-        self._end(node, ok)
+        outputs = found
+        for phases, stage in (((START, BEFORE), "replace"), ((AFTER,), "become-available")):
+            for phase in phases:
+                if (call := outputs.get(TEMPLATES[phase])) and not (yield from self._hooks(node, phase, call)):
+                    outputs = {}
+            if outputs and "round" not in outputs:
+                shown.stages.append(stage)
+                outputs = (yield from self._pod(node, step, "stage", round=found["number"], stage=stage, **given)) or {}
+        self._end(node, bool(outputs))
         shown.phase, shown.ended = node["phase"], self.cluster.seconds
-        return ok
+        return outputs["round"] if outputs else ""
 
-    def _pod(self, parent: dict, step: dict, template: str, **given: str) -> Process:
+    def _pod(self, parent: dict, step: dict, template: str, place: int = 0, **given: str) -> Process:
         """Run one of the Workflow pods that follow a machine's replacement, and return its outputs, or None if it
         fails.
         """
-        lab, node = self.cluster, self._node(parent, given.get("stage", template), "Pod", template)
-        own = {"clusterName": "homelab", "workflowName": self.name, "workflowNamespace": "argo"}
+        lab, node = self.cluster, self._node(parent, given.get("stage", template), "Pod", template, place)
+        own = {"clusterName": "homelab", "workflowName": self.name, "workflowNamespace": "argo", "chained": "true"}
         parameters = RoundParameters.model_validate(
             own | {"clusterNamespace": "default", "workflowUid": self.name} | given
         )

@@ -65,9 +65,9 @@ def test_workflow_is_considered_near_argos_size_limit_only_if_its_compressed_sta
     assert display_of({"status": {key: "x" * size}}, {}).full is full
 
 
-def test_count_of_replacements_shown_in_the_argo_ui_ignores_pods_that_have_not_succeeded():
-    phases = {"2": "Succeeded", "10": "Succeeded", "": "Succeeded", "11": "Running"}
-    assert shown({n: node("next", phase, outputs=inputs(number=n)) for n, phase in phases.items()}) == 10
+def test_latest_shown_round_is_the_highest_one_that_has_a_machine_node():
+    nodes = {n: node("machine", "Running", inputs=inputs(number=n)) for n in ("2", "10", "")}
+    assert shown(nodes | {"11": node("next", outputs=inputs(number="11"))}) == 10
 
 
 def test_per_machine_step_that_argo_skipped_is_not_counted_as_a_machine_replacement():

@@ -105,7 +105,7 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
 def test_run_fails_if_a_hook_was_configured_after_its_workflow_started_and_so_cannot_be_executed(monkeypatch):
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
     stores(monkeypatch)
-    monkeypatch.setattr(argo, "ORDER", tuple(each for each in argo.ORDER if each != BEFORE))
+    monkeypatch.setitem(argo.TEMPLATES, BEFORE, "absent")
     run = lab.run(3 * HOUR, pollInterval="2m")
     run.refused("new-run")
 

@@ -43,16 +43,16 @@ class Pod:
     Each read returns the next Lease; the last one repeats.
     """
 
-    def __init__(self, *leases: dict | Exception, step: str = "Running", stage: Stage | None = None) -> None:
+    def __init__(self, *leases: dict | Exception, step: str = "Running", stage: Stage | None = None, **more) -> None:
         self.leases, self.step, self.seconds, journal = list(leases), step, 0.0, Outputs()
-        own = {"workflow_name": "run", "workflow_namespace": "argo", "workflow_uid": "uid", "stage": stage}
+        own = {"workflow_name": "run", "workflow_namespace": "argo", "workflow_uid": "uid", "stage": stage} | more
         given = RoundParameters(cluster_name="c", cluster_namespace="n", scope="workers", round=2, sequence="id", **own)
         self.result, self.outputs = run_round(self, self, journal, given), journal.values
 
     def get(self, kind, namespace, name):
         if kind.name == "Workflow":
             step, rounds = node("workers", self.step, "Retry"), node("rounds", inputs=inputs(id="id"))
-            return {"status": {"nodes": {"a": step, "b": rounds, "c": node("next", outputs=inputs(number="1"))}}}
+            return {"status": {"nodes": {"a": step, "b": rounds, "c": node("machine", inputs=inputs(number="1"))}}}
         found = self.leases.pop(0) if len(self.leases) > 1 else self.leases[0]
         if isinstance(found, Exception):
             raise found
@@ -103,6 +103,30 @@ def test_pod_outputs_the_inputs_for_the_after_machine_hooks_once_the_machine_is_
 def test_argo_step_that_displays_a_replacement_fails_with_a_reason_if_the_replacement_is_abandoned(seen, why):
     result = Pod(seen, step="Failed", stage=Stage.REPLACE).result
     assert (result.exit, result.sentence) == (Exit.REFUSED, f"not complete: {why}")
+
+
+def test_next_pod_passes_on_a_round_as_one_parameter():
+    new = numbered(2, Stage.PREPARE, stages=(Stage.SOAK, Stage.CHECK), calls={BEFORE: "e30="})
+    assert Pod(lease(new), chained=True).outputs["round"] == "2;w-2;workers/w;soak check;;e30="
+
+
+@pytest.mark.parametrize("stage", [Stage.REPLACE, Stage.AVAILABLE])
+def test_last_pod_of_a_round_waits_through_its_other_stages_and_passes_on_the_following_round(stage):
+    waiting = [lease(numbered(2, each)) for each in (Stage.AVAILABLE, Stage.SOAK, Stage.CHECK, Stage.DONE)]
+    pod = Pod(*waiting, lease(numbered(2, Stage.DONE), numbered(3)), stage=stage, chained=True)
+    assert (pod.result.exit, pod.outputs) == (Exit.DONE, {"round": "3;w-3;workers/w;;;"})
+
+
+def test_only_the_first_pod_of_a_round_ends_for_the_after_machine_hooks():
+    leases = lease(numbered(2, Stage.FINISH, calls={AFTER: "e30="})), lease(numbered(2, Stage.DONE), numbered(3))
+    assert Pod(*leases, stage=Stage.REPLACE, chained=True).outputs == {"after-machine": "e30="}
+    assert list(Pod(*leases, stage=Stage.AVAILABLE, chained=True).outputs) == ["round"]
+
+
+@pytest.mark.parametrize("step", ["Succeeded", "Failed"])
+def test_complete_round_succeeds_and_ends_the_loop_however_the_supervising_step_ends(step):
+    pod = Pod(lease(numbered(2, Stage.DONE), ended=True), step=step, stage=Stage.REPLACE, chained=True)
+    assert (pod.result.exit, pod.outputs) == (Exit.DONE, {"round": "none"})
 
 
 def test_progress_display_pod_exits_with_the_forbidden_code_if_rbac_denies_reading_the_lease():

@@ -28,13 +28,13 @@ def test_slow_pods_that_only_display_progress_in_the_argo_ui_do_not_delay_permit
     assert lab.grants[-1].at - lab.grants[0].at < 100
 
 
-def test_workflow_shows_soak_and_health_check_as_stages_of_a_machines_replacement():
+def test_one_pod_shows_a_machine_until_its_soak_time_and_checks_have_passed():
     lab = Hooked("w", workers={"w": 1}, hooks={}, timings=replace(LAB, ready=(40, 40)))
     lab.check(lambda: lab.seconds > 100 and (not lab.removed or lab.seconds > 600))
     run = lab.run(**SOAKING)
     run.succeeded()
     (only,) = run.rounds
-    assert only.stages == ["check-before", "replace", "soak", "check"]
+    assert only.stages == ["replace"]
     assert only.ended > max(600, lab.available_at("w-2") + SOAK)
 
 

@@ -10,7 +10,7 @@ from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
 from workflows.manifests.expressions import TOLERATED, given, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps
-from workflows.manifests.steps import OWN, RETRY, output, script
+from workflows.manifests.steps import EXPECTS_MORE, OWN, RETRY, output, script
 from workflows.site import Site
 
 BATCH = 5
@@ -134,4 +134,6 @@ def _pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     fixed = [Parameter(name=key, value=value) for key, value in (cluster | OWN | {"chained": "true"}).items()]
     asked = inputs("round", "sequence", "scope", *(["stage"] if name == STAGE else []))
     written = [output(each, "") for each in (*results, ROUND)]
-    return script(site, ROUND, [*asked, *fixed], name=name, title=title, outputs=written, retry_strategy=RETRY)
+    return script(
+        site, ROUND, [*asked, *fixed], name=name, title=title, outputs=written, retry_strategy=RETRY, **EXPECTS_MORE
+    )

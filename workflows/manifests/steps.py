@@ -25,6 +25,7 @@ from guards.exits import RETRIED
 from guards.parameters import ASKED, CONTRACT, ENV_PREFIX, KNOBS
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
+from guards.shared.stages import MACHINE_WEIGHT
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.manifests import checks, settings
 from workflows.manifests.isolated import Script, display_name
@@ -56,10 +57,10 @@ RETRY = RetryStrategy(
 """Argo retry strategy for lost pods and interrupted steps. A step that deliberately fails the run is never retried."""
 
 
-EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": "0/1000"}}
-"""A pod annotation that reports Argo progress as 0/1000 until the pod publishes its real progress.
+EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": f"0/{MACHINE_WEIGHT}"}}
+"""A pod annotation that reports Argo progress as one machine to come, until the pod publishes its real progress.
 
-Argo counts only the pods that exist, so it would otherwise ignore the work still to come.
+Argo counts only the pods that exist, so a pod that may be the only running one must have this.
 """
 
 

@@ -25,7 +25,7 @@ from workflows.manifests.isolated import isolated
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import DRILLER, RUNNER, Manifest
 from workflows.manifests.pinning import pinned_step
-from workflows.manifests.steps import OWN, RETRY, output, script
+from workflows.manifests.steps import EXPECTS_MORE, OWN, RETRY, output, script
 from workflows.manifests.trial_pods import trial_of
 from workflows.site import Site
 from workflows.site.hooks import Hook
@@ -113,7 +113,8 @@ def _verdict(site: Site, trials: list[Trial], drill: bool) -> Manifest:
     fixed = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")} | OWN
     fixed |= {"trials": encode_trials(trials), "drill": str(drill).lower()}
     given = [*inputs(CALL), *(Parameter(name=name, value=value) for name, value in fixed.items())]
-    return _manifest(script(site, VERDICT, given, outputs=[output(ROWS, "[]")], retry_strategy=RETRY))
+    more = {} if drill else EXPECTS_MORE
+    return _manifest(script(site, VERDICT, given, outputs=[output(ROWS, "[]")], retry_strategy=RETRY, **more))
 
 
 def _manifest(step: object) -> Manifest:

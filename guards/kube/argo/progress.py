@@ -18,8 +18,7 @@ TRIES = 3
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
     """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
 
-    A running step reports an estimate such as 3/20 pods. If that stayed, Argo would count all 20 as done, even those
-    that never ran.
+    A running step reports an estimate of the whole run. If that stayed, Argo would count all of it as done.
 
     Writing to Argo's progress file would not work: Argo's sidecar reports it only once a minute, and not when the step
     ends.

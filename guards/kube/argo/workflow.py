@@ -122,7 +122,8 @@ def _added_step_failure(workflow: Object) -> Result | None:
     nodes, name = nodes_by_id(workflow), text(workflow, "metadata", "name")
     if any(text(node, "name") == name and text(node, "phase") == "Succeeded" for node in nodes.values()):
         return None
-    if any(template_of(n) == ENDING and text(n, "name").endswith(f"].{NOT_TERMINATED}") for n in nodes.values()):
+    endings = (node for node in nodes.values() if (template_of(node), text(node, "type")) == (ENDING, "Steps"))
+    if any(text(node, "name").endswith(f"].{NOT_TERMINATED}") for node in endings):
         return None
     retries = (node for node in nodes.values() if text(node, "type") == "Retry")
     attempt_ids = {child for node in retries for child in node.get("children") or ()}

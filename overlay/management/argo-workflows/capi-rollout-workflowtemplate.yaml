@@ -189,6 +189,9 @@ spec:
         value: "{{workflow.namespace}}"
       - name: workflowUid
         value: "{{workflow.uid}}"
+    metadata:
+      annotations:
+        workflows.argoproj.io/progress: "0/1000"
     outputs:
       parameters:
       - name: decision
@@ -539,16 +542,21 @@ spec:
         value: "{{workflow.namespace}}"
       - name: workflowUid
         value: "{{workflow.uid}}"
+      - name: chained
+        value: "true"
+    metadata:
+      annotations:
+        workflows.argoproj.io/progress: "0/1000"
     outputs:
       parameters:
-      - name: machine
-        valueFrom:
-          default: ""
-          path: /tmp/outputs/machine
       - name: number
         valueFrom:
           default: ""
           path: /tmp/outputs/number
+      - name: machine
+        valueFrom:
+          default: ""
+          path: /tmp/outputs/machine
       - name: pool
         valueFrom:
           default: ""
@@ -558,9 +566,8 @@ spec:
           default: ""
           path: /tmp/outputs/stages
       - name: round
-        globalName: round
         valueFrom:
-          default: "{{inputs.parameters.sequence}} {{inputs.parameters.round}}"
+          default: ""
           path: /tmp/outputs/round
     retryStrategy:
       backoff:
@@ -631,6 +638,17 @@ spec:
         value: "{{workflow.namespace}}"
       - name: workflowUid
         value: "{{workflow.uid}}"
+      - name: chained
+        value: "true"
+    metadata:
+      annotations:
+        workflows.argoproj.io/progress: "0/1000"
+    outputs:
+      parameters:
+      - name: round
+        valueFrom:
+          default: ""
+          path: /tmp/outputs/round
     retryStrategy:
       backoff:
         cap: "2m"
@@ -684,12 +702,18 @@ spec:
       workflows.argoproj.io/display-name: "{{inputs.parameters.machine}}"
     inputs:
       parameters:
-      - name: machine
       - name: number
+      - name: machine
       - name: pool
       - name: stages
       - name: id
       - name: scope
+    outputs:
+      parameters:
+      - name: round
+        valueFrom:
+          default: ""
+          expression: "steps['replace'].outputs?.parameters?.['round'] ?? ''"
     steps:
     - - name: replace
         template: stage
@@ -710,50 +734,71 @@ spec:
     inputs:
       parameters:
       - name: position
+      - name: round
       - name: id
       - name: scope
+    outputs:
+      parameters:
+      - name: round
+        valueFrom:
+          default: ""
+          expression: "steps['machine'].outputs?.parameters?.['round'] ?? ''"
     steps:
-    - - name: next
-        template: next
-        arguments:
-          parameters:
-          - name: round
-            value: "{{inputs.parameters.position}}"
-          - name: sequence
-            value: "{{inputs.parameters.id}}"
-          - name: scope
-            value: "{{inputs.parameters.scope}}"
     - - name: machine
         template: machine
         arguments:
           parameters:
-          - name: machine
-            value: "{{=steps['next'].outputs?.parameters?.['machine'] ?? ''}}"
           - name: number
-            value: "{{=steps['next'].outputs?.parameters?.['number'] ?? ''}}"
+            value: "{{=sprig.splitList(';', inputs.parameters.round)[0]}}"
+          - name: machine
+            value: "{{=sprig.splitList(';', inputs.parameters.round)[1]}}"
           - name: pool
-            value: "{{=steps['next'].outputs?.parameters?.['pool'] ?? ''}}"
+            value: "{{=sprig.splitList(';', inputs.parameters.round)[2]}}"
           - name: stages
-            value: "{{=steps['next'].outputs?.parameters?.['stages'] ?? ''}}"
+            value: "{{=sprig.splitList(';', inputs.parameters.round)[3]}}"
           - name: id
             value: "{{inputs.parameters.id}}"
           - name: scope
             value: "{{inputs.parameters.scope}}"
-        when: "{{=(steps['next'].outputs?.parameters?.['machine'] ?? '') != ''}}"
     failFast: false
   - name: rounds
     inputs:
       parameters:
       - name: id
       - name: scope
-    parallelism: 1
+      - name: round
+        default: ""
+      - name: levels
+        default: "12"
+    outputs:
+      parameters:
+      - name: round
+        valueFrom:
+          default: ""
+          expression: "steps['rest'].status != 'Skipped' ? (steps['rest'].outputs?.parameters?.['round'] ?? 'none') : (steps['more'].status != 'Skipped' ? (steps['more'].outputs?.parameters?.['round'] ?? 'none') : (steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))))))))"
     steps:
-    - - name: round
+    - - name: next
+        template: next
+        arguments:
+          parameters:
+          - name: round
+            value: "0"
+          - name: sequence
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=inputs.parameters.round == ''}}"
+    - - name: round-a
         template: round
         arguments:
           parameters:
+          - name: round
+            value: "{{=inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')}}"
           - name: position
-            value: "{{item}}"
+            value: "{{=sprig.splitList(';', inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))[0]}}"
           - name: id
             value: "{{inputs.parameters.id}}"
           - name: scope
@@ -761,9 +806,103 @@ spec:
         continueOn:
           error: true
           failed: true
-        withSequence:
-          end: "{{=(workflow.outputs?.parameters?.round ?? '') startsWith inputs.parameters.id + ' ' ? sprig.trimPrefix(inputs.parameters.id + ' ', workflow.outputs?.parameters?.round ?? '') : '1'}}"
-          start: "1"
+        when: "{{=(inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')) not in ['', 'none']}}"
+    - - name: round-b
+        template: round
+        arguments:
+          parameters:
+          - name: round
+            value: "{{=steps['round-a'].outputs?.parameters?.['round'] ?? ''}}"
+          - name: position
+            value: "{{=sprig.splitList(';', steps['round-a'].outputs?.parameters?.['round'] ?? '')[0]}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=(steps['round-a'].outputs?.parameters?.['round'] ?? '') not in ['', 'none']}}"
+    - - name: round-c
+        template: round
+        arguments:
+          parameters:
+          - name: round
+            value: "{{=steps['round-b'].outputs?.parameters?.['round'] ?? ''}}"
+          - name: position
+            value: "{{=sprig.splitList(';', steps['round-b'].outputs?.parameters?.['round'] ?? '')[0]}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=(steps['round-b'].outputs?.parameters?.['round'] ?? '') not in ['', 'none']}}"
+    - - name: round-d
+        template: round
+        arguments:
+          parameters:
+          - name: round
+            value: "{{=steps['round-c'].outputs?.parameters?.['round'] ?? ''}}"
+          - name: position
+            value: "{{=sprig.splitList(';', steps['round-c'].outputs?.parameters?.['round'] ?? '')[0]}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=(steps['round-c'].outputs?.parameters?.['round'] ?? '') not in ['', 'none']}}"
+    - - name: round-e
+        template: round
+        arguments:
+          parameters:
+          - name: round
+            value: "{{=steps['round-d'].outputs?.parameters?.['round'] ?? ''}}"
+          - name: position
+            value: "{{=sprig.splitList(';', steps['round-d'].outputs?.parameters?.['round'] ?? '')[0]}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=(steps['round-d'].outputs?.parameters?.['round'] ?? '') not in ['', 'none']}}"
+    - - name: more
+        template: rounds
+        arguments:
+          parameters:
+          - name: round
+            value: "{{=steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))))))}}"
+          - name: levels
+            value: "{{=asInt(inputs.parameters.levels) - 1}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=(steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))))))) != 'none' && inputs.parameters.levels != '1'}}"
+    - - name: rest
+        template: rounds
+        arguments:
+          parameters:
+          - name: round
+            value: "{{=steps['more'].status != 'Skipped' ? (steps['more'].outputs?.parameters?.['round'] ?? 'none') : (steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')))))))}}"
+          - name: levels
+            value: "{{=asInt(inputs.parameters.levels) - 1}}"
+          - name: id
+            value: "{{inputs.parameters.id}}"
+          - name: scope
+            value: "{{inputs.parameters.scope}}"
+        continueOn:
+          error: true
+          failed: true
+        when: "{{=(steps['more'].status != 'Skipped' ? (steps['more'].outputs?.parameters?.['round'] ?? 'none') : (steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')))))))) != 'none' && inputs.parameters.levels != '1'}}"
     failFast: false
   - name: supervise-control-plane
     inputs:

@@ -1,5 +1,6 @@
 """Properties of the WorkflowTemplate that hold for every configuration."""
 
+import json
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -56,6 +57,12 @@ def test_message_of_a_failed_run_comes_from_the_report_pod(built: Template) -> N
     """Argo would take that of a failed entrypoint first, and the message of a Steps template is "child failed"."""
     assert "script" in part(built, built["spec"]["onExit"])
     assert all("continueOn" in step for step in steps(built)[:-1])
+
+
+def test_only_the_approval_needs_an_expression_whose_value_changes(configured: Site, built: Template) -> None:
+    """Argo does not document that it evaluates an expression again. docs/architecture.md names this exception."""
+    changing = [each["name"] for each in built["spec"]["templates"] if "workflow.outputs" in json.dumps(each)]
+    assert changing == (["wait-for-approval"] if configured.suspends else [])
 
 
 def test_every_pod_names_its_service_account(built: Template) -> None:

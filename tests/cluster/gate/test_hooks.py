@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from ci.cluster import network
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.cluster.gate.faults import permits_unused
 from tests.cluster.gate.hooked import AWKWARD, calls, direct, hooks
 from tests.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab, version
@@ -55,7 +56,7 @@ def told(lab: Lab, run: Run, phase: str, times: int = 1) -> Object:
 
 
 def test_hooks_run_before_and_after_each_machine(new_lab: NewLab) -> None:
-    """A check with a `stableFor` makes the before hooks get their values from a stage, as a storage step does."""
+    """With a check that has a `stableFor`, as a storage step has."""
     objects = {"cluster": "management", "apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "Cluster"}
     check = {"name": "exists", "stableFor": "10s", "objects": objects | {"expression": "has(object.spec)"}}
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks() | {"soak": "5s", "checks": [check]})
@@ -105,7 +106,7 @@ def test_failing_hook_in_any_phase_fails_the_run_and_is_named_in_the_message(new
         direct(lab, **{phase: "fail"})
         run = lab.submit("workers")
         lab.finish(run, 3, "hook")
-        assert f"{phase} hook note failed" in run.workflow()["status"]["message"]
+        assert f"{phase} hook note failed" in run.message
         assert calls(lab, run)[-1]["outcome"] == ("succeeded" if phase == "afterRollout" else "failed")
         return run
 
@@ -217,6 +218,28 @@ def test_after_rollout_hook_is_told_whether_the_run_was_stopped_or_failed(
     assert calls(lab, run)[earlier:] == []
     assert [each.machine for each in lab.seen.departures] == [first]
     assert lab.seen.violations() == []
+
+
+@pytest.mark.deep
+def test_after_rollout_hook_follows_a_failed_step_of_the_user_and_terminating_it_fails_the_run(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 1, WEB: 1}, settings=hooks("afterRollout"))
+    direct(lab, afterRollout="hang")
+    lab.commit(1, WEB)
+    run = lab.submit("workers")
+    told(lab, run, "afterRollout")
+    lab.argo("terminate", run)
+    assert run.ended().phase == "Failed"
+
+    direct(lab)
+    spec = json.loads(lab.kubectl("get", "workflowtemplate", WORKFLOW_TEMPLATE, "-o", "json"))["spec"]
+    (rollout,) = (each for each in spec["templates"] if each["name"] == spec["entrypoint"])
+    rollout["steps"].insert(-1, [{"name": "own", "template": "own"}])
+    fails = {"image": lab.management.image, "command": ["python", "-c", "raise SystemExit(7)"]}
+    spec["templates"].append({"name": "own", "container": fails})
+    lab.management.patch("workflowtemplates", WORKFLOW_TEMPLATE, {"spec": spec}, lab.namespace)
+    lab.commit(2, WEB)
+    run = lab.submit("workers").ended()
+    assert (run.phase, [each["outcome"] for each in calls(lab, run)]) == ("Failed", ["failed"])
 
 
 @pytest.mark.deep

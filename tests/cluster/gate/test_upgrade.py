@@ -17,7 +17,7 @@ from tests.cluster.gate.faults import permits_unused
 from tests.cluster.gate.lab import CP, WEB, Lab, NewLab
 from tests.cluster.gate.provision import apply_export
 from tests.cluster.gate.storage import CHECKED, set_storage
-from tests.cluster.management import Object, Run
+from tests.cluster.management import Management, Object, Run
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 POLICY = "ValidatingAdmissionPolicy"
@@ -89,6 +89,22 @@ def test_rollout_blocked_by_a_health_check_can_be_completed_after_this_tool_is_u
     lab.finish(run)
     assert lab.seen.violations() == []
     assert (lab.available(WEB, 1), lab.seen.replacements) == (3, {})
+
+
+def test_run_with_hooks_that_an_earlier_release_started_finishes_after_the_upgrade(
+    new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory, management: Management
+) -> None:
+    release = extracted(tmp_path_factory.mktemp("release"), WITHOUT_EXPIRY)
+    note = {"name": "note", "container": {"image": management.image, "command": ["python", "-c", "print('noted')"]}}
+    lab = new_lab({CP: 1, WEB: 2}, settings={"hooks": {"beforeMachine": [note], "afterMachine": [note]}})
+    install(lab, release)
+    lab.commit(1, WEB)
+    run = submit(lab, release)
+    lab.until(run, "a departure", lambda: lab.seen.departures, 300)
+    upgrade(lab)
+    lab.finish(run)
+    assert (lab.seen.violations(), lab.log(run).count("noted")) == ([], 4)
+    assert json.loads(lab.cli("report", "-o", "json"))["run"]["replaced"] == 2
 
 
 def test_permit_that_is_unused_during_the_upgrade_stays_valid_and_gets_an_expiry_from_the_next_run(

@@ -4,6 +4,7 @@ from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Verdict
 from guards.shared.hooks import parse_hooks
+from guards.shared.stages import MACHINE_WEIGHT
 
 MOST_PODS = 10
 """The maximum number of pods that the Workflow runs for one machine's replacement. This allows for one wait, such as an
@@ -22,21 +23,17 @@ def lines(verdict: Verdict) -> list[str | Finding]:
     return [*verdict.counts, *verdict.findings, *waiting]
 
 
-def progress(poll: Poll) -> tuple[int, int]:
+def weighted_progress(poll: Poll) -> tuple[int, int]:
     """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    Normally they count machines. If the Workflow starts extra pods for each machine, to run its hooks and show its
-    progress, the result is (0, the estimated number of pods still to run).
+    Argo adds 1/1 for each finished pod of the run. A machine therefore weighs far more, less the pods that it needed.
     """
-    through, total = _machines(poll)
-    if not (poll.memory.workflow.display.active or poll.memory.rounds_ended):
-        return through, total
+    through, total = progress(poll)
     hooks = sum(len(names) for pool in parse_hooks(poll.parameters.hooks).values() for names in pool.values())
-    left = max(total - through, sum(not each.finished for each in poll.memory.rounds))
-    return 0, (MOST_PODS + hooks) * (left + 1)
+    return through * max(MACHINE_WEIGHT - MOST_PODS - hooks, 0), total * MACHINE_WEIGHT
 
 
-def _machines(poll: Poll) -> tuple[int, int]:
+def progress(poll: Poll) -> tuple[int, int]:
     """Return the run's progress as (machines that are up to date and Ready, total replicas), over the pools that it
     covers.
     """
