@@ -26,7 +26,7 @@ from guards.parameters import RoundParameters
 from guards.shared.naming import lease_name
 from guards.shared.stages import FIELDS, MACHINE, NO_ROUND, NUMBER, POOL, ROUND, SEPARATOR, STAGES, Stage, display_name
 
-SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=20)
+SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=5)
 """The minimum and maximum interval at which a round's pod polls the Lease.
 
 Within these limits, the interval is a tenth of the time that the pod has been waiting.
@@ -128,7 +128,7 @@ def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameter
     The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended.
     """
     began = renewed = clock.now()
-    version, ending = "", False
+    version = ""
     while True:
         try:
             lease = _lease(cluster, parameters)
@@ -143,8 +143,7 @@ def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameter
             journal.say(clock.now(), f"poll failed: {error}; retrying")
         else:
             yield Seen(memory.rounds if memory else (), phase)
-        longest = LONGEST / 4 if ending else LONGEST
-        clock.wait(min(max((clock.now() - began) / 10, SHORTEST), longest).total_seconds())
+        clock.wait(min(max((clock.now() - began) / 10, SHORTEST), LONGEST).total_seconds())
 
 
 def _lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:

@@ -3,7 +3,7 @@
 - A drill writes no permit, Lease or Cluster API object, and takes no lock.
 - A trial has the hook's real image, mounts, Secrets and account, but starts none of its code unless the hook opted in.
 - A drill's storage steps lack the credential that can destroy.
-- With `tryHooks`, which `init` writes, nothing follows a failed trial.
+- With `tryHooks`, which `init` writes, no rollout follows a failed trial.
 - `export` rejects a hook that is certain to fail, and no other.
 """
 
@@ -159,14 +159,18 @@ def test_drill_mounts_no_credential_that_destroys(objects: list[Any]) -> None:
     assert secrets(reachable(spec(objects, RUN), "after-machine")) > {"capi-rollout-kubeconfigs"}
 
 
-def test_nothing_follows_a_failed_trial(objects: list[Any]) -> None:
+def test_no_rollout_follows_a_failed_trial(objects: list[Any]) -> None:
     run = spec(objects, RUN)
     templates = reachable(run, run["entrypoint"])
     first, (trials,), *later = templates[run["entrypoint"]]["steps"]
     assert [step["template"] for step in [*first, trials]] == ["preflight", "trials"]
-    assert later
+    *rolling, (last,) = later
+    assert ([step["name"] for (step,) in rolling], last["name"]) == (["control-plane", "workers"], "not-terminated")
+    for (step,) in rolling:
+        assert "'{{steps.trials.status}}' in ('Succeeded', 'Skipped')" in step["when"].split(" && ")
+        assert "||" not in step["when"]
     verdict = next(step for group in templates["trials"]["steps"] for step in group if step["name"] == "verdict")
-    assert "continueOn" not in trials | verdict
+    assert "continueOn" not in verdict
     assert "when" not in verdict
 
 

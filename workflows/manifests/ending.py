@@ -15,6 +15,9 @@ from workflows.site import Site
 
 FINISH = "finish"
 """The name of the template that runs the `afterRollout` hooks."""
+CUT_SHORT = "cut-short"
+"""The name of the lifecycle hook that runs them if the entrypoint has not, and of its template."""
+_HOOKS_ENDED = "hooks-not-terminated"
 
 
 def last_step(site: Site) -> Suspend | Steps:
@@ -26,23 +29,30 @@ def last_step(site: Site) -> Suspend | Steps:
     not_terminated = Suspend(name=NOT_TERMINATED, duration="1s")
     if not site.hooks_in(Phase.AFTER_ROLLOUT):
         return not_terminated
-    finish, ended = _finish(site), Suspend(name="ended", duration="0s")
-    afterwards = {"exit": models.LifecycleHook(template=finish.name)}
-    with Steps(name=ENDING) as ending:
+    ended, afterwards = (
+        Suspend(name="ended", duration="0s"),
+        {"exit": models.LifecycleHook(template=_finish(site).name)},
+    )
+    with Steps(name=CUT_SHORT):
         Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
+    with Steps(name=ENDING) as ending:
         Step(name=NOT_TERMINATED, template=not_terminated)
+        Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
+        Step(name=_HOOKS_ENDED, template=not_terminated)
     return ending
 
 
 def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
     """Return the Workflow's lifecycle hooks.
 
-    A failed step that the user has added keeps the entrypoint from reaching its last step, which then runs from here.
+    After `argo stop` or a failed step that the user has added, the entrypoint ends before the `afterRollout` hooks.
+    They then run from here. They could not follow a stopped pod in the entrypoint, because Argo fails every node that
+    does until the pod has exited.
     """
     hooks = {"exit": models.LifecycleHook(template="report")}
     if site.hooks_in(Phase.AFTER_ROLLOUT):
-        cut_short = f"""workflow.status in ['Failed', 'Error'] && !(workflow.failures contains '{NOT_TERMINATED}')"""
-        hooks["cut-short"] = models.LifecycleHook(template=ENDING, expression=cut_short)
+        missed = f"workflow.status in ['Failed', 'Error'] && !(workflow.failures contains '{_HOOKS_ENDED}')"
+        hooks[CUT_SHORT] = models.LifecycleHook(template=CUT_SHORT, expression=missed)
     return hooks
 
 

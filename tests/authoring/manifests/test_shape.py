@@ -88,6 +88,7 @@ def test_workflow_template_has_no_unused_or_missing_templates(built: Template) -
     spec = built["spec"]
     calls = [step for each in spec["templates"] for group in each.get("steps", []) for step in group]
     called = {each["template"] for step in calls for each in (step, *step.get("hooks", {}).values())}
+    called |= {each["template"] for each in spec.get("hooks", {}).values()}
     assert sorted(names(spec["templates"])) == sorted({spec["entrypoint"], spec["onExit"], *called})
 
 
