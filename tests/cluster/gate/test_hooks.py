@@ -221,7 +221,7 @@ def test_after_rollout_hook_is_told_whether_the_run_was_stopped_or_failed(
 
 
 @pytest.mark.deep
-def test_after_rollout_hook_follows_a_failed_step_of_the_user_and_terminating_it_fails_the_run(new_lab: NewLab) -> None:
+def test_after_rollout_hook_runs_once_if_it_is_stopped_or_follows_a_failed_step_of_the_user(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=hooks("afterRollout"))
     direct(lab, afterRollout="hang")
     lab.commit(1, WEB)
@@ -230,14 +230,20 @@ def test_after_rollout_hook_follows_a_failed_step_of_the_user_and_terminating_it
     lab.argo("terminate", run)
     assert run.ended().phase == "Failed"
 
+    lab.commit(2, WEB)
+    run = lab.submit("workers")
+    told(lab, run, "afterRollout")
+    lab.argo("stop", run)
     direct(lab)
+    assert (run.ended().phase, [each["outcome"] for each in calls(lab, run)]) == ("Failed", ["succeeded"])
+
     spec = json.loads(lab.kubectl("get", "workflowtemplate", WORKFLOW_TEMPLATE, "-o", "json"))["spec"]
     (rollout,) = (each for each in spec["templates"] if each["name"] == spec["entrypoint"])
     rollout["steps"].insert(-1, [{"name": "own", "template": "own"}])
     fails = {"image": lab.management.image, "command": ["python", "-c", "raise SystemExit(7)"]}
     spec["templates"].append({"name": "own", "container": fails})
     lab.management.patch("workflowtemplates", WORKFLOW_TEMPLATE, {"spec": spec}, lab.namespace)
-    lab.commit(2, WEB)
+    lab.commit(3, WEB)
     run = lab.submit("workers").ended()
     assert (run.phase, [each["outcome"] for each in calls(lab, run)]) == ("Failed", ["failed"])
 
