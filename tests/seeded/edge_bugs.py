@@ -5,7 +5,7 @@ from tests.seeded.bug import Bug
 CALLS, LISTS, POOLS = "guards/kube/api/calls.py", "guards/kube/api/lists.py", "guards/kube/api/sockets.py"
 ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kubeconfig.py"
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
-STEPS, ACT, MAIN = "guards/steps.py", "guards/runner/remediator.py", "guards/__main__.py"
+ACT, MAIN = "guards/runner/remediator.py", "guards/__main__.py"
 EDGE = "tests/kube/api/test_"
 CERTIFICATE = EDGE + "tls.py::test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate"
 ROTATED = EDGE + "client.py::test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401"

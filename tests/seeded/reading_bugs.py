@@ -16,7 +16,7 @@ LISTINGS, KINDS, OBSERVE = (
     "guards/kube/capi/infrastructure.py",
     "guards/kube/capi/observe.py",
 )
-ACCESS, PERMISSIONS, SITE = "guards/kube/access.py", "guards/kube/api/permissions.py", "workflows/site/model.py"
+ACCESS, PERMISSIONS, SITE = "guards/kube/access.py", "guards/kube/api/permissions.py", "workflows/site/keys.py"
 CLIENT, LISTS, FIELDS = "guards/kube/api/client.py", "guards/kube/api/lists.py", "guards/kube/fields.py"
 RUN, CALLS = "guards/runner/loop.py", "guards/kube/api/calls.py"
 STORMS = "tests/simulator/test_storms.py::"

@@ -6,7 +6,7 @@ Each would start an extra run, miss a run, or give a ServiceAccount too many per
 from tests.seeded.bug import Bug
 
 TRIGGER, EVENTS, BACKSTOP = "workflows/sensor.py", "workflows/manifests/events.py", "workflows/manifests/backstop.py"
-RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "workflows/site/model.py"
+RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "workflows/site/keys.py"
 UNATTENDED, LOOK, FLAGS = "guards/core/rollout/resync.py", "guards/runner/backstop.py", "guards/flags.py"
 T, U, L = (
     "tests/authoring/manifests/test_trigger.py::",

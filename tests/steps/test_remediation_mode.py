@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.evidence import Credential
-from guards.steps import _may_do, _why_it_only_watches
+from guards.steps.supervision import _may_do, _why_it_only_watches
 from guards.talos.ports import NoCredential
 from tests.core.builders import parameters
 

@@ -1,0 +1,68 @@
+"""The workflow's steps (preflight, control-plane, workers, wait, report), callable from a pod, a shell or Python."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from guards.core.verdict import Decision, Result
+from guards.exits import Exit
+from guards.kube.errors import KubeError
+from guards.kube.lease.lock import Unreadable
+from guards.parameters import SCOPES, Parameters
+from guards.runner.revocation import grants_permits, try_revoke
+from guards.shared.stages import CONCLUDE
+from guards.shared.suspension import WAIT
+from guards.steps.ending import run_conclude, run_report
+from guards.steps.environment import Environment
+from guards.steps.preflight import GATE_TRIES, POLL_AGAIN, run_preflight
+from guards.steps.startup import UNLISTED
+from guards.steps.supervision import run_control_plane, run_wait, run_workers
+
+__all__ = [
+    "GATE_TRIES",
+    "POLL_AGAIN",
+    "STEPS",
+    "UNLISTED",
+    "Environment",
+    "run_conclude",
+    "run_control_plane",
+    "run_preflight",
+    "run_report",
+    "run_step",
+    "run_wait",
+    "run_workers",
+]
+
+
+STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
+    "preflight": run_preflight,
+    "control-plane": run_control_plane,
+    "workers": run_workers,
+    WAIT: run_wait,
+    CONCLUDE: run_conclude,
+    "report": run_report,
+}
+
+
+_LEADS = {Exit.FORBIDDEN: "not permitted:", Exit.CONTRACT: "incompatible:", Exit.REFUSED: "refused:"}
+
+
+def run_step(verb: str, environment: Environment, parameters: Parameters) -> Result:
+    """Run one step to completion and return its result.
+
+    `verb` is "preflight", "control-plane", "workers", "wait" or "report"; any other raises `KeyError`. "control-plane"
+    and "workers" block until their machines are replaced or a rule fails, which can take hours of `environment.clock`.
+
+    Kubernetes API errors are returned as a `Result`, not raised. `Result.sentence` ends with the commands that pause
+    the rollout, if there are any; `Result.reason` is the message without them.
+    """
+    try:
+        result = STEPS[verb](environment, parameters)
+    except Exception as error:
+        if verb in SCOPES and grants_permits(parameters):
+            try_revoke(environment.cluster, environment.clock, parameters)
+        if not isinstance(error, KubeError | Unreadable):
+            raise
+        sentence = " ".join(filter(None, (_LEADS.get(error.exit), str(error))))
+        result = Result(error.exit, sentence, Decision.REFUSED if verb == "preflight" else None)
+    environment.journal.end(result.seen_at or environment.clock.now(), result)
+    return replace(result, sentence=result.text)

@@ -1,0 +1,86 @@
+"""The steps that end a run: `conclude` and `report`."""
+
+from dataclasses import replace
+
+from guards.core.lease_state import LeaseState, figures
+from guards.core.verdict import Decision, Result
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.argo import timelines
+from guards.kube.argo.nodes import nodes_by_id
+from guards.kube.argo.rounds import pools_shown
+from guards.kube.argo.workflow import result_of_run
+from guards.kube.capi.events import announce_end
+from guards.kube.errors import KubeError
+from guards.kube.fields import text
+from guards.kube.lease.lock import LeaseLock, Unreadable
+from guards.parameters import Parameters
+from guards.runner.notifier import tell_end
+from guards.runner.revocation import revoke_all
+from guards.runner.session import release
+from guards.shared.hooks import CALL, Phase, encode_call, hooks_of
+from guards.shared.storage import step_values
+from guards.steps.environment import Environment
+
+
+def run_conclude(environment: Environment, parameters: Parameters) -> Result:
+    """Revoke all permits, and output the arguments for the `afterRollout` hooks.
+
+    A pool's hooks are left out if this run started no machine replacement in that pool.
+    """
+    cluster, clock = environment.cluster, environment.clock
+    result = result_of_run(cluster, clock, parameters)
+    failed = revoke_all(cluster, clock, parameters, result.sentence) if parameters.enforce else ""
+    workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    pools = pools_shown(nodes_by_id(workflow))
+    names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools else ()
+    outcome = "stopped" if text(workflow, "spec", "shutdown") else "failed" if result.exit else "succeeded"
+    values = {
+        "cluster": parameters.cluster_name,
+        "namespace": parameters.cluster_namespace,
+        "run": parameters.workflow_name,
+        "outcome": "superseded" if result.decision is Decision.SUPERSEDED else outcome,
+    }
+    environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values), step_values(parameters.storage, {}))})
+    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}{failed}")
+
+
+def run_report(environment: Environment, parameters: Parameters) -> Result:
+    """Run the final `report` step: derive the run's result from the Argo Workflow's status, and publish it.
+
+    The result is recorded as an Event on the Cluster and sent as a notification. The Lease is released so that the next
+    run need not wait.
+    """
+    result = result_of_run(environment.cluster, environment.clock, parameters)
+    failed = ""
+    if parameters.enforce:
+        failed = revoke_all(environment.cluster, environment.clock, parameters, result.sentence)
+    if result.exit is not Exit.USAGE:
+        _recall(environment, parameters)
+        announce_end(environment.cluster, environment.clock, parameters, result)
+    failed += release(environment.cluster, environment.clock, parameters, result)
+    ledger = _kept(environment, parameters)
+    environment.journal.count(figures(ledger or LeaseState(), parameters.workflow_uid))
+    if environment.receiver is not None:
+        failed += tell_end(environment.clock, environment.receiver, parameters, result, ledger)
+    return replace(result, sentence=result.sentence + failed)
+
+
+def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None:
+    """Return the state stored in the Lease, or None if it cannot be read."""
+    try:
+        return LeaseLock(environment.cluster, environment.clock, parameters).peek()[0]
+    except (KubeError, Unreadable):
+        return None
+
+
+def _recall(environment: Environment, parameters: Parameters) -> None:
+    """Copy the earlier steps' logs, as stored in the Workflow, into this step's log.
+
+    A failure to read them does not affect the run's result.
+    """
+    try:
+        workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        environment.journal.recall(timelines.lines(workflow, parameters.workflow_uid))
+    except KubeError as error:
+        environment.journal.line(environment.clock.now(), f"cannot read the steps' timelines: {error}")

@@ -1,0 +1,145 @@
+"""What steps do first: check their permissions, poll once, and read the Lease and their own Workflow."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import partial
+
+from guards.core.lease_state import LeaseState, has_ended
+from guards.core.model import Snapshot
+from guards.core.run_state import WorkflowState
+from guards.core.verdict import Result
+from guards.exits import Exit
+from guards.kube.access import CLUSTER, READ, WORKFLOW, Kind
+from guards.kube.api.permissions import (
+    is_unlisted,
+    missing_on_lease,
+    missing_on_permit,
+    missing_permissions,
+    used_kinds,
+)
+from guards.kube.argo import suspensions
+from guards.kube.argo.nodes import nodes_by_id, queue_nodes, retried
+from guards.kube.argo.rounds import display_of
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import Forbidden, NotFound
+from guards.kube.fields import text
+from guards.kube.lease.lock import LeaseLock
+from guards.kube.ports import ManagementCluster
+from guards.parameters import Parameters
+from guards.probes.prober import Prober
+from guards.runner.loop import Poller
+from guards.runner.revocation import grants_permits, try_revoke
+from guards.shared.preconditions import parse_probes
+from guards.steps.environment import Environment
+
+UNLISTED = (
+    "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
+    "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
+)
+
+
+def introduce(environment: Environment, parameters: Parameters, what: str) -> None:
+    where = f"Cluster {parameters.cluster_namespace}/{parameters.cluster_name}"
+    budget = f"budget {parameters.max_concurrent_unavailable} per {parameters.budget_scope}"
+    environment.journal.say(environment.clock.now(), f"{where}, scope {parameters.scope}, {budget}: {what}")
+
+
+def new_poller(environment: Environment, parameters: Parameters) -> Poller:
+    observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
+    probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
+    prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
+    poller = Poller(observer, environment.clock, environment.journal, prober)
+    if parameters.enforce:
+        poller.heartbeats = environment.heartbeats
+    if grants_permits(parameters):
+        poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
+    return poller
+
+
+def first_poll(environment: Environment, parameters: Parameters, poller: Poller) -> Snapshot:
+    """Check the step's RBAC permissions, then poll the cluster and return the first snapshot.
+
+    Permissions on infrastructure machines cannot be checked in advance, because their kinds are known only after
+    polling. If one is missing, it is reported as a problem of the affected pool.
+    """
+    if parameters.workflow_namespace:
+        poller.reachable(lambda: require_permissions(environment, [WORKFLOW], parameters.workflow_namespace, ["get"]))
+    poller.reachable(lambda: _complain(_missing_reads(environment.cluster, parameters)))
+    poller.reachable(lambda: _complain(missing_on_permit(environment.cluster, parameters)))
+    return poller.poll()
+
+
+def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
+    """Return the RBAC read permissions that the step needs but lacks.
+
+    Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
+    control plane.
+    """
+    adapter, namespace = registry.of_provider(parameters.control_plane_provider), parameters.cluster_namespace
+    missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
+    if missing and adapter:
+        with suppress(Forbidden, NotFound):
+            live = text(cluster.get(CLUSTER, namespace, parameters.cluster_name), "spec", "controlPlaneRef", "kind")
+            if live != adapter.kind.name:
+                return missing_permissions(cluster, used_kinds(parameters, ()), namespace)
+    return missing
+
+
+def has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
+    """Return whether the run uses a Lease. Only Clusters that are listed in the config file have one.
+
+    Raise Forbidden if the Cluster is listed but RBAC denies one of `verbs` on its Lease. The caller must first check
+    that the Cluster exists.
+    """
+    missing = poller.reachable(lambda: missing_on_lease(environment.cluster, parameters, verbs))
+    unlisted = bool(missing) and poller.reachable(lambda: is_unlisted(environment.cluster, parameters))
+    if unlisted:
+        environment.journal.line(environment.clock.now(), UNLISTED.format(parameters.cluster_name))
+        return False
+    _complain(missing)
+    return True
+
+
+def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
+    return poller.reachable(LeaseLock(environment.cluster, environment.clock, parameters).peek)
+
+
+def require_permissions(
+    environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ
+) -> None:
+    _complain(missing_permissions(environment.cluster, kinds, namespace, verbs))
+
+
+def _complain(missing: list[str]) -> None:
+    if missing:
+        raise Forbidden(f"{'; '.join(missing)}; next: kubectl apply -k overlay/management/capi-rollout")
+
+
+def workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
+    """Read this run's Argo Workflow, and return the approvals that operators have given and the state of its steps.
+
+    An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
+    pods have no permission to write that status.
+    """
+    if not grants_permits(parameters):
+        return WorkflowState()
+    namespace, name = parameters.workflow_namespace, parameters.workflow_name
+    workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
+    nodes = nodes_by_id(workflow)
+    return WorkflowState(
+        suspensions.approved(workflow),
+        suspensions.can_suspend(workflow),
+        has_slot=bool(queue_nodes(nodes.values())),
+        display=display_of(workflow, nodes),
+    )
+
+
+def stored_result(environment: Environment, parameters: Parameters, step: str, ledger: LeaseState) -> Result | None:
+    """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
+    last = ledger.outcome
+    if last is None or last.exit is None or not has_ended(ledger, parameters.workflow_uid):
+        return None
+    workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    again = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
+    return Result(Exit(last.exit), last.sentence, commands=last.commands) if again else None

@@ -1,0 +1,55 @@
+"""Derive a cluster's run parameters from the config file."""
+
+from guards.kube.capi.control_planes import registry
+from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.check_specs import encode
+from guards.shared.storage import encode_storage
+from workflows.site.canary import Level, canary_parameter
+from workflows.site.checks import checks_of
+from workflows.site.clusters import Cluster
+from workflows.site.hook_levels import hooks_parameter
+from workflows.site.keys import SiteKeys
+from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import storage_waivers
+
+
+def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+    """See `Site.asked_parameters`."""
+    adapter = site.adapter_of(cluster)
+    inherits = site.remediation.enabled or "maxRemediations" in site.parameters
+    return cluster.parameters | ({"maxRemediations": "0"} if inherits and adapter and not adapter.remediable else {})
+
+
+def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+    """See `Site.own_parameters`."""
+    provider = site.provider_of(cluster)
+    own = asked_parameters(site, cluster) | ({} if provider == registry.DEFAULT else {"controlPlaneProvider": provider})
+    if cluster.windows is not None:
+        own["windows"] = "; ".join(cluster.windows)
+    if cluster.exempt.keys:
+        own["exempt"] = ",".join(cluster.exempt.keys)
+    if waived := (*site.preconditions.waive, *cluster.preconditions.waive, *storage_waivers(site, cluster)):
+        own["waive"] = ",".join(waived)
+    if not site.enforces(cluster):
+        return own
+    if probes := site.preconditions.probes_with(storage=bool(entries_of(site, cluster))):
+        own["preconditions"] = probes
+    order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
+    if canary := canary_of(site, cluster):
+        own["canary"] = canary
+    if checks := checks_of(site, cluster):
+        own["checks"] = encode(checks)
+    if hooks := hooks_parameter(site, cluster):
+        own["hooks"] = hooks
+    if entries := entries_of(site, cluster):
+        own["storage"] = encode_storage(entries)
+    if site.sync_period:
+        own["syncPeriod"] = site.sync_period
+    return own | {"enforce": "true"} | ({"workerOrder": order} if order else {})
+
+
+def canary_of(site: SiteKeys, cluster: Cluster) -> str:
+    pools: dict[str, Level] = {Scope.CONTROL_PLANE: cluster.control_plane} if cluster.control_plane else {}
+    pools |= {pool_key(Scope.WORKERS, pool.name): pool for pool in cluster.workers}
+    return canary_parameter(site, cluster, pools)

@@ -1,0 +1,30 @@
+"""Read the config file as one YAML document, and list its errors."""
+
+from pathlib import Path
+
+from workflows.yamls.input_files import OverLimit, parse, read_text
+from workflows.yamls.located import Node
+from workflows.yamls.reading import NotYaml
+
+
+class SiteError(Exception):
+    """The config file is unreadable or invalid. The message lists each error with its line, key and expected value."""
+
+
+def listed_errors(path: Path, errors: list[str]) -> str:
+    return "\n  ".join([f"{path}: {len(errors)} {'error' if len(errors) == 1 else 'errors'}", *errors])
+
+
+def read_document(path: Path) -> Node:
+    try:
+        found = parse(read_text(path), str(path))
+    except (OSError, UnicodeDecodeError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
+        raise SiteError(f"{path}: cannot be read ({reason})") from error
+    except NotYaml as error:
+        raise SiteError(f"{path}:{error.place.line}: not YAML: {error}") from error
+    except OverLimit as error:
+        raise SiteError(f"{path}:{error.place.line}: {error} (docs/configuration.md)") from error
+    if len(found) != 1:
+        raise SiteError(f"{path}: {len(found)} documents, expected one with the keys image and clusters")
+    return found[0]

@@ -1,0 +1,175 @@
+"""The top-level keys of `rollout.yaml`. Attribute docstrings become the schema and the reference page."""
+
+from typing import Annotated
+
+from pydantic import Field
+
+from guards.kube.access import Kind
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
+from guards.parameters import Notify
+from workflows.site.canary import Approval, Soak
+from workflows.site.checks import Checks
+from workflows.site.clusters import OF_RUNS, Cluster, OptionalNotification, Protect, WindowText
+from workflows.site.forms import ENCRYPTED, USER_NAME, Part, Provider, ServiceAccount
+from workflows.site.hooks import Hooks
+from workflows.site.installation import Argo, Events, Image, Remediation, SyncPeriod
+from workflows.site.pods import PodTemplate
+from workflows.site.preconditions import Preconditions
+from workflows.site.run_values import RunValues
+from workflows.site.storage import StorageList
+
+
+class SiteKeys(Part):
+    """The keys of a `Site`, and which of their values apply to a cluster."""
+
+    argo: Argo = Argo()
+    """Argo Workflows settings."""
+    image: Image
+    """The container image that the workflow steps run."""
+    clusters: tuple[Cluster, ...] = Field(strict=False)
+    """The workload clusters. At least one is required."""
+    enforce: bool = False
+    """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/how-it-works.md."""
+    preconditions: Preconditions = Preconditions()
+    """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
+    protect: Protect = False
+    """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
+    unavailability budget. `strict` also rejects deleting a Cluster, and holds the scale-down of a pool with a soak, a
+    check, a hook per machine or `localVolumes` until a run permits it. See docs/gitops.md.
+    """
+    cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
+    """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
+
+    Set it only if that controller does not run as a ServiceAccount named `capi-manager`.
+    """
+    soak: Soak | None = None
+    """Enforce mode: time to wait after each new machine becomes available before the rollout
+    continues, such as `10m`.
+    """
+    approval: Approval | None = None
+    """Enforce mode: the points at which a run waits until a person approves."""
+    storage: StorageList = ()
+    """Enforce mode: the storage systems that keep data on the machines' disks. See docs/storage.md."""
+    checks: Checks = ()
+    """Enforce mode: health checks that must pass before each healthy machine is removed, and after the last machine is
+    replaced. See docs/checks.md.
+    """
+    hooks: Hooks = Hooks()
+    """Enforce mode: your own steps to run before and after each rollout and each machine.
+
+    Hooks set on a cluster or pool run after these.
+    """
+    try_hooks: bool = False
+    """Enforce mode: before its first permit, a run proves that its hooks can start, without calling them."""
+    max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
+    """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
+    control_plane_provider: Provider = registry.DEFAULT
+    """The clusters' control-plane provider, or `other` to roll only workers. See docs/providers.md."""
+    control_plane_service_account: ServiceAccount | None = None
+    """Enforce mode: the ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
+
+    Set it only if it differs from the provider's default.
+    """
+    sync_period: SyncPeriod | None = None
+    """Enforce mode: the `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
+    to act on a permit. `init` detects it.
+    """
+    parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
+    """Default parameters for every run, including triggered runs."""
+    pod_template: PodTemplate = PodTemplate()
+    """Scheduling and resources of all step pods, including those of the periodic resync."""
+    remediation: Remediation = Remediation()
+    """Automatic remediation of stuck machines."""
+    notify: OptionalNotification = None
+    """Notifications about runs. None are sent by default."""
+    events: Events = Events()
+    """Settings for starting a run through Argo Events when a control plane changes."""
+    windows: tuple[WindowText, ...] = Field(default=(), strict=False)
+    """Maintenance windows, such as `sat,sun 22:00 6h Europe/Berlin`.
+
+    Clusters in enforce mode roll out only during them.
+    """
+    bundle: bool = False
+    """Generate the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
+
+    In enforce mode, the RolloutPermit CRD must be installed first.
+    """
+    backstop: bool = False
+    """Generate a periodic resync: a CronWorkflow that starts a run if its trigger event was lost."""
+    monitoring: bool = False
+    """Generate Prometheus Operator alerts and a Grafana dashboard."""
+    secrets: tuple[Annotated[str, Field(pattern=ENCRYPTED)], ...] = Field(default=(), strict=False)
+    """SOPS-encrypted files next to the WorkflowTemplate. ksops decrypts them when Argo CD builds the overlay."""
+
+    @property
+    def namespaces(self) -> tuple[str, ...]:
+        """Namespaces that hold Clusters, in the order of the file."""
+        return tuple(dict.fromkeys(cluster.namespace for cluster in self.clusters))
+
+    @property
+    def notify_secrets(self) -> tuple[str, ...]:
+        """Names of the Secrets that hold the notification receivers' URLs."""
+        found = (self.notify, *(cluster.notify for cluster in self.clusters))
+        return tuple(dict.fromkeys(each.secret for each in found if each and each.receiver != Notify.NOBODY))
+
+    def enforces(self, cluster: Cluster) -> bool:
+        """Return whether a cluster of this site is in enforce mode."""
+        return self.enforce if cluster.enforce is None else cluster.enforce
+
+    @property
+    def enforced(self) -> tuple[Cluster, ...]:
+        """The clusters in enforce mode."""
+        return tuple(filter(self.enforces, self.clusters))
+
+    def protects(self, cluster: Cluster) -> bool:
+        """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""
+        return bool(self._protection_of(cluster))
+
+    def is_strict(self, cluster: Cluster) -> bool:
+        """Return whether `protect: strict` applies to a cluster."""
+        return self._protection_of(cluster) == "strict"
+
+    def _protection_of(self, cluster: Cluster) -> Protect:
+        return self.enforces(cluster) and (self.protect if cluster.protect is None else cluster.protect)
+
+    def provider_of(self, cluster: Cluster) -> str:
+        """Return a cluster's `controlPlaneProvider`."""
+        return cluster.control_plane_provider or self.control_plane_provider
+
+    def adapter_of(self, cluster: Cluster) -> Adapter | None:
+        """Return the adapter for a cluster's configured control-plane provider, or None if the provider is `other`
+        (unsupported).
+        """
+        return registry.of_provider(self.provider_of(cluster))
+
+    def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
+        """Return the adapter for each control-plane provider that the clusters in this namespace use, without
+        duplicates.
+        """
+        return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
+
+    def service_account_of(self, cluster: Cluster) -> str | None:
+        """Return the control-plane provider's ServiceAccount, as NAMESPACE/NAME, if the gate works by blocking that
+        account's Machine deletions.
+
+        Return None for providers that are gated another way or not at all.
+        """
+        adapter = self.adapter_of(cluster)
+        if adapter is None or not isinstance(adapter.gate, DeleteGate):
+            return None
+        given = cluster.control_plane_service_account or self.control_plane_service_account
+        return given or adapter.gate.service_account
+
+    @property
+    def has_trigger(self) -> bool:
+        """Whether an EventSource and a Sensor are exported."""
+        return self.events.enabled and any(map(self.adapter_of, self.clusters))
+
+    def infrastructure_in(self, namespace: str) -> tuple[Kind, ...]:
+        """Kinds of infrastructure machines of the clusters in one namespace."""
+        kinds = (each.machine_kind for cluster in self.clusters_in(namespace) for each in cluster.infrastructure)
+        return tuple(dict.fromkeys(kinds))
+
+    def clusters_in(self, namespace: str) -> tuple[Cluster, ...]:
+        return tuple(cluster for cluster in self.clusters if cluster.namespace == namespace)

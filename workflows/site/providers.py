@@ -1,0 +1,48 @@
+"""Reject config file keys that do not fit a cluster's control-plane provider."""
+
+from guards.kube.access import TALOS_CONTROL_PLANE
+from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from workflows.site.image_factory import sets_installer_image
+from workflows.site.keys import SiteKeys
+
+
+def require_providers_fit(site: SiteKeys) -> None:
+    """Raise ValueError for a key that a cluster's control-plane provider cannot use."""
+    for cluster in site.clusters:
+        adapter = site.adapter_of(cluster)
+        has = f"cluster {cluster.name}: controlPlaneProvider is {site.provider_of(cluster)}"
+        if cluster.overlay and not (adapter and adapter.kind.name == TALOS_CONTROL_PLANE.name):
+            raise ValueError(f"{has}, but only Talos manifests are generated; remove overlay")
+        if cluster.control_plane_service_account and not site.service_account_of(cluster):
+            raise ValueError(f"{has}, whose gate needs no account; remove controlPlaneServiceAccount")
+        if adapter and not adapter.remediable and int(cluster.parameters.get("maxRemediations", "0")):
+            raise ValueError(f"{has}, but remediation needs Talos; remove maxRemediations")
+    if site.remediation.enabled and not any(each and each.remediable for each in map(site.adapter_of, site.clusters)):
+        raise ValueError("remediation.enabled: remediation needs Talos, which no cluster uses; remove the key")
+    if site.backstop and not any(map(site.adapter_of, site.clusters)):
+        raise ValueError("backstop: no cluster has a supported control plane to look at; remove backstop")
+    inheriting = (c for c in site.clusters if site.service_account_of(c) and not c.control_plane_service_account)
+    providers = sorted(set(map(site.provider_of, inheriting)))
+    if site.control_plane_service_account and len(providers) != 1:
+        seen = " and ".join(providers) or "no cluster"
+        raise ValueError(f"controlPlaneServiceAccount applies to {seen}; set it on the clusters that need it")
+
+
+def require_supported_image_factory(site: SiteKeys) -> None:
+    """Raise ValueError if a pool's `imageFactory` cannot take effect."""
+    for cluster in site.clusters:
+        for pool in filter(None, (cluster.control_plane, *cluster.workers)):
+            if not (pool.image_factory and pool.image_factory.spec):
+                continue
+            subject = f"cluster {cluster.name}, pool {pool.name}: imageFactory"
+            if site.adapter_of(cluster) is not TALOS_COMMUNITY:
+                raise ValueError(
+                    f"{subject} needs controlPlaneProvider: {TALOS_COMMUNITY.provider}, not "
+                    f"{site.provider_of(cluster)}. Set that key if you run the community providers, or remove "
+                    "imageFactory; `imageFactory: {}` in a pool overrides `defaults`"
+                )
+            if sets_installer_image(pool.strategic_patches):
+                raise ValueError(
+                    f"{subject} and a strategic patch both set machine.install.image, and only one can apply. "
+                    "Remove the image from the patch; talosVersion selects the version of the factory's image"
+                )
