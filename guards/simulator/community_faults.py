@@ -19,12 +19,6 @@ def stop_provider(world: World) -> None:
     world.provider_down = True
 
 
-def start_provider(world: World) -> None:
-    """Restart the control-plane provider's pod."""
-    world.provider_down = False
-    world.poke(world.control_plane)
-
-
 def quorum_hold(stage: Stage) -> None:
     """Stop etcd on a second control-plane machine while the first machine to be replaced is draining."""
     _while_draining(stage, partial(etcd_faults.stop_etcd, stage.world, stage.neighbour))

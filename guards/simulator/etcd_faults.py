@@ -26,18 +26,8 @@ def leave_etcd(world: World, name: str) -> None:
 
 def demote(world: World, name: str) -> None:
     """Make the machine's etcd member a learner until the machine is rebooted."""
-    _member(world, name).learner = True
+    member_of(world, name).learner = True
     world.poke(world.control_plane)
-
-
-def unstart(world: World, name: str) -> None:
-    """Clear the etcd member's name, as if it had been added but never started."""
-    _member(world, name).name = ""
-
-
-def rename_member(world: World, name: str, other: str) -> None:
-    """Rename the etcd member of machine `name` to `other`, so that the two names no longer match."""
-    _member(world, name).name = other
 
 
 def outlive(world: World, name: str, address: str = "10.90.250.1") -> None:
@@ -49,12 +39,7 @@ def outlive(world: World, name: str, address: str = "10.90.250.1") -> None:
 
 def raise_alarm(world: World, name: str, alarm: str = "NOSPACE") -> None:
     """Raise an etcd alarm on this machine's member. All members report it."""
-    world.etcd.alarms.append(f"{alarm} of member {_member(world, name).id:x}")
-
-
-def report_errors(world: World, name: str, *errors: str) -> None:
-    """Make the etcd member report these errors about itself. Pass none to clear them."""
-    named(world, name).apid.etcd_errors = errors
+    world.etcd.alarms.append(f"{alarm} of member {member_of(world, name).id:x}")
 
 
 def leaderless(world: World, name: str, *, value: bool = True) -> None:
@@ -67,7 +52,7 @@ def differ(world: World, name: str, unlisted: str) -> None:
     named(world, name).apid.unlisted = unlisted
 
 
-def _member(world: World, name: str) -> EtcdMember:
+def member_of(world: World, name: str) -> EtcdMember:
     member = world.etcd.member_of(named(world, name))
     assert member is not None, f"{name} has no etcd member"
     return member

@@ -9,7 +9,6 @@ from guards.simulator.deletion import delete as delete_machine
 from guards.simulator.records import Condition, MachineRecord, Node, RebootFault
 from guards.simulator.state import PAUSED
 from guards.simulator.stored import Stored
-from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 if TYPE_CHECKING:
@@ -21,49 +20,19 @@ PROBE_GRACE = 50.0
 
 def power_loss(world: World, name: str) -> None:
     """Cut the machine's power. It is down at once, and its Node turns Unknown after the grace period."""
-    machine, _ = _running(world, name)
+    machine, _ = with_its_node(world, name)
     machine.away = False
     lifecycle.lose_node(world, machine)
 
 
 def not_ready(world: World, name: str, message: str = "container runtime is down") -> None:
     """Make the machine's kubelet report NotReady, which Cluster API sees immediately."""
-    machine, node = _running(world, name)
+    machine, node = with_its_node(world, name)
     node.status, node.message = "False", message
     lifecycle.observe(world, machine)
 
 
-def pressure(world: World, name: str, on: bool = True) -> None:
-    """Set or clear DiskPressure on the Node. It stays Ready and keeps serving."""
-    machine, node = _running(world, name)
-    node.pressure = on
-    lifecycle.observe(world, machine)
-
-
-def hang(world: World, name: str) -> None:
-    """Keep the machine NotReady until it is rebooted. The machine need not exist yet."""
-    world.plan(name, ready=NEVER)
-    machine = world.machine(name)
-    if machine is not None and machine.node is not None:
-        not_ready(world, name)
-
-
-def break_down(world: World, name: str) -> None:
-    """Keep the machine NotReady even after a reboot, so that only a replacement helps."""
-    world.broken.add(name)
-    hang(world, name)
-
-
-def recover(world: World, name: str) -> None:
-    """Restore the machine's power and make its Node Ready."""
-    machine, node = _running(world, name)
-    if node.off:
-        machine.booted_at = world.now()
-    node.off, node.status, node.message = False, "True", ""
-    lifecycle.observe(world, machine)
-
-
-def _running(world: World, name: str) -> tuple[MachineRecord, Node]:
+def with_its_node(world: World, name: str) -> tuple[MachineRecord, Node]:
     machine = named(world, name)
     assert machine.node is not None, f"Machine {name} has no Node yet"
     return machine, machine.node
@@ -87,14 +56,6 @@ def stage(world: World, name: str, stage: str) -> None:
 def reboot_fault(world: World, name: str, fault: RebootFault | None) -> None:
     """Make reboot requests to this machine fail in the given way. None clears the fault."""
     named(world, name).apid.reboot = fault
-
-
-def virtual_address(world: World, address: str, listed_by: str, answered_by: str) -> None:
-    """List a virtual address first on the Machine `listed_by`, and let `answered_by` respond at it."""
-    machine = named(world, listed_by)
-    machine.virtual.append(address)
-    world.virtual[address] = answered_by
-    world.touch(machine)
 
 
 def named(world: World, name: str) -> MachineRecord:
@@ -199,17 +160,12 @@ def resume(world: World, kind: str, name: str) -> None:
 
 def edit_lease(world: World, name: str, **spec: object) -> None:
     """Overwrite fields of a Lease's spec, as another client would."""
-    lease = _lease(world, name)
+    lease = named_lease(world, name)
     lease.body = lease.body | {"spec": lease.body.get("spec", {}) | spec}
     world.touch(lease)
 
 
-def drop_lease(world: World, name: str) -> None:
-    """Delete a Lease, as another client would."""
-    world.remove(_lease(world, name))
-
-
-def _lease(world: World, name: str) -> Stored:
+def named_lease(world: World, name: str) -> Stored:
     lease = world.find("Lease", name)
     assert isinstance(lease, Stored), f"there is no Lease {name}"
     return lease

@@ -1,26 +1,9 @@
 """Simulation of incomplete API objects, such as unwritten conditions or missing addresses."""
 
-from guards.simulator.records import Record
 from guards.simulator.wire import Object
-from guards.simulator.world import World
 
-ADDRESSES, NODE, CONDITIONS = "addresses", "nodeRef", "conditions"
-"""The names of the `status` fields that the simulator can leave out of an object, to make it incomplete.
-
-CONDITIONS leaves out all v1beta2 conditions. To leave out a single condition, use its type as the name.
-"""
-
-
-def lose(world: World, record: Record, *what: str) -> None:
-    """Omit these parts of the object's status from API responses."""
-    record.missing |= frozenset(what)
-    world.touch(record)
-
-
-def find_again(world: World, record: Record) -> None:
-    """Stop simulating missing status fields for this object, so that its status is complete again."""
-    record.missing = frozenset()
-    world.touch(record)
+CONDITIONS = "conditions"
+"""The name that leaves out all v1beta2 conditions. To leave out a single condition, use its type as the name."""
 
 
 def cut(wire: Object, missing: frozenset[str], capi: str) -> Object:

@@ -1,4 +1,4 @@
-"""Simulate the RolloutPermit object: its installation, its status subresource, and an operator's edits."""
+"""Simulate the RolloutPermit object: its installation and its status subresource."""
 
 from copy import deepcopy
 from dataclasses import replace
@@ -29,28 +29,6 @@ def install(world: State) -> None:
     world.admission.bound = True
 
 
-def delete(world: State) -> None:
-    """Delete the simulated RolloutPermit, leaving the admission policy's binding in place."""
-    world.remove(_record(world))
-    world.admission.store(world.version, None)
-
-
-def status(world: State) -> Object:
-    """Return a copy of the simulated RolloutPermit's current status."""
-    return deepcopy(world.admission.revisions[-1].status or {})
-
-
-def patch(world: State, **fields: object) -> None:
-    """Replace top-level status fields, as a person with kubectl does."""
-    _write(world, _record(world), status(world) | fields)
-
-
-def override(world: State, target: str, **fields: object) -> None:
-    """Add an operator's override to the simulated RolloutPermit, so that `target` (`Kind/name`) needs no permit."""
-    entry = {"by": "alice", "reason": "repair"} | fields
-    patch(world, overrides=status(world).get("overrides", {}) | {target: entry})
-
-
 def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) -> Stored:
     """Apply a status update to the simulated RolloutPermit, after checking its version, the schema and admission."""
     stored.check_update(ROLLOUT_PERMIT, ROLLOUT_PERMIT.versions[0], record, body)
@@ -59,7 +37,7 @@ def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) 
     world.admission.check_status(new, record.body.get("status") or {})
     if dry_run:
         return replace(record, body={"status": new})
-    _write(world, record, new)
+    write_status(world, record, new)
     return record
 
 
@@ -74,14 +52,8 @@ def _validate(record: Stored, new: Object) -> None:
             raise Invalid(f"{what}: {entry}: {min(missing)}: Required value")
 
 
-def _write(world: State, record: Stored, new: Object) -> None:
+def write_status(world: State, record: Stored, new: Object) -> None:
     if new != record.body.get("status"):
         record.body = {"status": deepcopy(new)}
         world.touch(record)
         world.admission.store(record.version, new)
-
-
-def _record(world: State) -> Stored:
-    record = world.find(ROLLOUT_PERMIT.name, permit_name(world.cluster.name))
-    assert isinstance(record, Stored), "there is no RolloutPermit"
-    return record

@@ -6,12 +6,13 @@ from typing import Any
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.cli import test_doctor
 from tests.cli.conftest import Run
 from tests.cli.fakeapi import not_found, status
 from tests.cli.installation import READY, Installation
 from tests.cli.test_doctor import Change, image
+from tests.support import permit_edits
 
 pytestmark = pytest.mark.thorough
 cluster, doctor = test_doctor.cluster, test_doctor.doctor
@@ -78,7 +79,7 @@ OLD_KUBERNETES = reply(
 CASES: dict[str, tuple[str, Change, int]] = {
     "Kubernetes 1.30": ("admission-gate", OLD_KUBERNETES, 3),
     "gate-crd.yaml": ("admission-gate", reply(GROUP, not_found("")), 3),
-    "RolloutPermit default/capi-rollout-homelab": ("admission-gate", lambda c: permits.delete(c.simulation), 3),
+    "RolloutPermit default/capi-rollout-homelab": ("admission-gate", lambda c: permit_edits.delete(c.simulation), 3),
     "Policy capi-rollout-gate.default": ("admission-gate", lambda c: c.remove("ValidatingAdmissionPolicy", ""), 3),
     "Binding capi-rollout-gate.default.homelab": ("admission-gate", lambda c: c.remove(BINDING, ""), 3),
     "default/homelab is not live": ("admission-gate", lambda c: setattr(c.simulation.admission, "bound", False), 3),
@@ -96,7 +97,7 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "no Deployment": ("gate-provider", lambda c: c.remove("Deployment", "cacppt"), 0),
     "controlPlaneProvider: other": ("gate-provider", unsupported, 3),
     "etcd-leaving": ("gate-provider", community, 3),
-    "alice: repair": ("gate-overrides", lambda c: permits.override(c.simulation, "Cluster/homelab"), 3),
+    "alice: repair": ("gate-overrides", lambda c: permit_edits.override(c.simulation, "Cluster/homelab"), 3),
     "update rolloutpermits/status": ("accounts", no_status_permission, 3),
     "could not be checked": ("self-managed", reply("/api/v1/nodes", status(403, "forbidden")), 0),
 }
@@ -117,8 +118,8 @@ def test_doctor_fails_while_a_gate_override_is_unused_and_passes_once_it_is_used
 ) -> None:
     _, sets = cluster.answer("GET", "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machinesets", None)
     head = sets["items"][0]["metadata"]
-    permits.override(cluster.simulation, "Machine/gone")
-    permits.override(
+    permit_edits.override(cluster.simulation, "Machine/gone")
+    permit_edits.override(
         cluster.simulation, f"MachineSet/{head['name']}", generation=head["generation"] - writes_since, floor=2
     )
     assert doctor().exit_code == code
@@ -126,7 +127,7 @@ def test_doctor_fails_while_a_gate_override_is_unused_and_passes_once_it_is_used
 
 @pytest.mark.parametrize(("year", "code"), [(2000, 0), (2999, 3)])
 def test_doctor_fails_until_an_override_has_expired(doctor: Run, cluster: Installation, year: int, code: int) -> None:
-    permits.override(cluster.simulation, "Cluster/homelab", expiresAt=f"{year}-01-01T00:00:00Z")
+    permit_edits.override(cluster.simulation, "Cluster/homelab", expiresAt=f"{year}-01-01T00:00:00Z")
     assert doctor().exit_code == code
 
 

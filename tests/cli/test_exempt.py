@@ -13,7 +13,6 @@ import pytest
 import yaml
 
 from guards.shared.naming import PAUSED_ANNOTATION
-from guards.simulator import permits
 from tests.cli.conftest import ROOT, Run
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.cli.fakeapi import kubeconfig
@@ -21,6 +20,7 @@ from tests.cli.guarded import apply, supervise
 from tests.cli.installation import Installation
 from tests.cli.test_fleet import configure, states
 from tests.status.world import RUN
+from tests.support import permit_edits
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough
@@ -61,7 +61,7 @@ def test_gate_open_rejects_exempt_pool(lab: Enforced, pool: str) -> None:
     exempt(lab, pool)
     for target in (("--pool", pool), ("--machine", f"{pool}-2")):
         done = lab.cli("gate", "open", "--reason", "x", "--yes", *target)
-        assert (done.exit_code != 0, "exempt" in done.stderr, permits.status(lab.person)) == (True, True, {})
+        assert (done.exit_code != 0, "exempt" in done.stderr, permit_edits.status(lab.person)) == (True, True, {})
 
 
 @pytest.mark.parametrize(("pool", "paused"), [(CP, True), (SECOND, False)])

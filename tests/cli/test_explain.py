@@ -9,11 +9,12 @@ import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.permits import LAGGING
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.cli.guarded import CHECKS, apply, supervise
 from tests.status.ended import finish
 from tests.status.world import RUN, put, run
+from tests.support import extra_faults, permit_edits
 from workflows.live.mode import Liveness, Proof
 
 pytestmark = pytest.mark.thorough
@@ -39,7 +40,7 @@ def pending_hook(lab: Enforced) -> None:
     after_one_machine(lab, hooks=HOOKS)
     name = f"{FIRST}-1"
     stored = lab.person.list(ROLLOUT_PERMIT, "default", "", dict)[0]["status"]["replacements"]
-    permits.patch(lab.person, replacements={name: stored[name] | {"pending": [{"machine": name}]}})
+    permit_edits.patch(lab.person, replacements={name: stored[name] | {"pending": [{"machine": name}]}})
 
 
 def failing_check(lab: Enforced) -> None:
@@ -50,7 +51,7 @@ def failing_check(lab: Enforced) -> None:
 def failed_run(lab: Enforced) -> None:
     """Let a run time out on a new control-plane machine that does not become Ready."""
     lab.commit(CP)
-    faults.hang(lab.person, f"{CP}-4")
+    extra_faults.hang(lab.person, f"{CP}-4")
     with TemporaryDirectory() as folder:
         finish(lab.person, Path(folder), enforce="true", controlPlaneTimeout="15m")
 
@@ -141,7 +142,7 @@ def test_explain_repeats_the_remedies_of_a_failed_run_although_a_new_run_would_h
     lab: Enforced, tmp_path: Path
 ) -> None:
     lab.commit(FIRST, SECOND)
-    faults.hang(lab.person, f"{FIRST}-4")
+    extra_faults.hang(lab.person, f"{FIRST}-4")
     finish(lab.person, tmp_path, enforce="true", workersTimeout="15m", workerOrder=FIRST)
     faults.not_ready(lab.person, f"{SECOND}-1")
     apply(lab, maxConcurrentUnavailable="3", stuckAfter="3h")

@@ -4,9 +4,10 @@ import pytest
 from click.testing import Result
 
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.status.world import RUN, supervised
+from tests.support import permit_edits
 from workflows.terminal.person import whoami
 
 HOURS = 3 * 3600
@@ -27,7 +28,7 @@ def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is
     before = {each: lab.outdated(each) for each in (CP, FIRST, SECOND)}
     done = open_gate(lab, "--machine", before[pool].pop(0))
     assert (done.exit_code, "[hold]" in done.stderr, f"{pool} capi-rollout/nudge=" in done.stdout) == (0, True, True)
-    (entry,) = permits.status(lab.person)["overrides"].values()
+    (entry,) = permit_edits.status(lab.person)["overrides"].values()
     assert (entry["by"], entry["reason"]) == (whoami(), "repair")
     lab.person.advance(HOURS)
     assert {each: lab.outdated(each) for each in before} == before
@@ -40,7 +41,7 @@ def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab:
     faults.power_loss(lab.person, off)
     lab.person.advance(120)
     done = open_gate(lab, "--machine", off)
-    assert (done.exit_code, permits.status(lab.person)) == (3, {})
+    assert (done.exit_code, permit_edits.status(lab.person)) == (3, {})
     assert f"annotate machine {off} {DELETE_MACHINE}=true" in done.stderr
     faults.annotate(lab.person, off, DELETE_MACHINE)
     assert open_gate(lab, "--machine", off).exit_code == 0
@@ -71,11 +72,11 @@ def test_override_that_risks_etcd_quorum_requires_confirmation(lab: Enforced, ot
     else:
         open_gate(lab, "--machine", last)
     lab.person.advance(60)
-    before = permits.status(lab.person)
+    before = permit_edits.status(lab.person)
     asked = open_gate(lab, "--machine", first)
-    assert (asked.exit_code, "[quorum]" in asked.stdout, permits.status(lab.person)) == (2, True, before)
+    assert (asked.exit_code, "[quorum]" in asked.stdout, permit_edits.status(lab.person)) == (2, True, before)
     assert "[budget]" in open_gate(lab, "--machine", first, "--yes").stderr
-    assert f"Machine/{first}" in permits.status(lab.person)["overrides"]
+    assert f"Machine/{first}" in permit_edits.status(lab.person)["overrides"]
 
 
 @pytest.mark.thorough
@@ -89,7 +90,7 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
     lab.person.change(FIRST, config="3")
     lab.person.advance(HOURS)
     assert len(lab.outdated(FIRST)) == 3
-    history = permits.status(lab.person)["overrideHistory"]
+    history = permit_edits.status(lab.person)["overrideHistory"]
     assert [(each["action"], each["reason"]) for each in history] == [("open", "repair"), ("close", "done")]
 
 
@@ -129,11 +130,13 @@ def test_gate_open_preserves_concurrent_writes_to_the_permit(lab: Enforced, writ
     def interfere() -> None:
         if "/leases/" in lab.seen[-1] and len(written) < writes:
             written.append(f"Machine/m{len(written)}")
-            permits.override(lab.person, written[-1])
+            permit_edits.override(lab.person, written[-1])
 
     lab.before_answer = interfere
     assert open_gate(lab, "--pool", FIRST).exit_code == code
-    assert list(permits.status(lab.person)["overrides"]) == written + ([] if code else [f"MachineDeployment/{FIRST}"])
+    assert list(permit_edits.status(lab.person)["overrides"]) == written + (
+        [] if code else [f"MachineDeployment/{FIRST}"]
+    )
 
 
 @pytest.mark.parametrize(
@@ -150,19 +153,19 @@ def test_gate_open_preserves_concurrent_writes_to_the_permit(lab: Enforced, writ
 def test_gate_open_with_invalid_flags_or_without_confirmation_writes_nothing(
     lab: Enforced, flags: tuple[str, ...]
 ) -> None:
-    assert (open_gate(lab, *flags).exit_code, permits.status(lab.person)) == (2, {})
+    assert (open_gate(lab, *flags).exit_code, permit_edits.status(lab.person)) == (2, {})
 
 
 @pytest.mark.thorough
 def test_gate_open_refuses_a_machine_whose_removal_the_gate_is_not_blocking(lab: Enforced) -> None:
     codes = {open_gate(lab, "--machine", each["name"]).exit_code for each in lab.document("status")["machines"][::3]}
-    assert (codes, permits.status(lab.person)) == ({3}, {})
+    assert (codes, permit_edits.status(lab.person)) == ({3}, {})
 
 
 @pytest.mark.thorough
 def test_gate_commands_report_missing_binding_or_rollout_permit(lab: Enforced) -> None:
     lab.person.admission.bound = False
     assert "[gate]" in lab.cli("gate", "close").stderr
-    permits.delete(lab.person)
+    permit_edits.delete(lab.person)
     done = open_gate(lab, "--pool", FIRST)
     assert (done.exit_code, "label namespace default capi-rollout/gate=disabled" in done.stderr) == (3, True)

@@ -5,10 +5,10 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.kube.errors import Invalid
-from guards.simulator import permits
 from tests.cli.enforced import CP, FIRST, Enforced
 from tests.cli.guarded import supervise
 from tests.cli.test_gate import HOURS, open_gate
+from tests.support import permit_edits
 from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
 
 pytestmark = pytest.mark.thorough
@@ -28,7 +28,7 @@ def test_pool_override_ends_by_itself(lab: Enforced) -> None:
     gate = lab.document("status")["gate"]
     assert (len(lab.outdated(FIRST)), gate["overrides"], gate["pending"][0]["state"]) == (3, [], "held")
     assert f"Gate closed for MachineDeployment {FIRST}" in lab.cli("gate", "close").stdout
-    history = permits.status(lab.person)["overrideHistory"]
+    history = permit_edits.status(lab.person)["overrideHistory"]
     assert [(each["action"], "expiresAt" in each) for each in history] == [("open", True), ("close", False)]
 
 
@@ -60,7 +60,7 @@ def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> N
 def test_expiry_that_would_not_be_enforced_is_refused(lab: Enforced, policy: str, pool: str, why: str) -> None:
     setattr(lab.person.admission, policy, not getattr(lab.person.admission, policy))
     done = open_gate(lab, "--pool", pool, "--for", "1h", "--yes")
-    assert (done.exit_code, why in done.stderr, permits.status(lab.person)) == (3, True, {})
+    assert (done.exit_code, why in done.stderr, permit_edits.status(lab.person)) == (3, True, {})
 
 
 def test_workers_override_can_expire_although_the_control_plane_is_held_at_its_delete(lab: Enforced) -> None:
@@ -71,7 +71,7 @@ def test_workers_override_can_expire_although_the_control_plane_is_held_at_its_d
 @pytest.mark.parametrize("duration", ["", "0s", "30", "1d", "-5m"])
 def test_invalid_duration_is_a_usage_error(lab: Enforced, duration: str) -> None:
     done = open_gate(lab, "--pool", FIRST, f"--for={duration}")
-    assert (done.exit_code, "--for" in done.stderr, permits.status(lab.person)) == (2, True, {})
+    assert (done.exit_code, "--for" in done.stderr, permit_edits.status(lab.person)) == (2, True, {})
 
 
 @pytest.mark.parametrize(

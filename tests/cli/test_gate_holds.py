@@ -4,11 +4,12 @@ run.
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from guards.simulator.scenarios import NEW_VERSION
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.cli.guarded import supervise
 from tests.status.world import RUN, supervised
+from tests.support import extra_faults, permit_edits
 
 pytestmark = pytest.mark.thorough
 
@@ -28,7 +29,7 @@ def open_gate(lab: Enforced, machine: str) -> int:
     return lab.cli("gate", "open", "--reason", "repair", "--machine", machine).exit_code
 
 
-@pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (faults.pressure, 60)])
+@pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (extra_faults.pressure, 60)])
 def test_suggested_gate_open_command_unblocks_a_removal_that_a_failing_health_check_blocks(
     lab: Enforced, fault, minutes: int
 ) -> None:
@@ -101,7 +102,7 @@ def test_gate_close_command_unblocks_new_machine_sets_only_if_the_run_has_stoppe
 ) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
-    permits.patch(lab.person, currentSets={FIRST: "current"})
+    permit_edits.patch(lab.person, currentSets={FIRST: "current"})
     lab.person.advance(0 if polling else 120)
     assert lab.cli("gate", "close").exit_code == 0
-    assert bool(permits.status(lab.person)["currentSets"]) == polling
+    assert bool(permit_edits.status(lab.person)["currentSets"]) == polling

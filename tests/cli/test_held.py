@@ -6,13 +6,14 @@ from typing import Any
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, PAUSED_ANNOTATION
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.cli.enforced import CP, FIRST, SECOND, Enforced, commands_in
 from tests.cli.fakeapi import status
 from tests.cli.guarded import apply
 from tests.cli.simulated import TEMPLATE
 from tests.status.test_screens import SCHEMA
 from tests.status.world import RUN, supervised
+from tests.support import permit_edits
 
 SUBMIT = "capi-rollout submit --cluster homelab"
 VERBS = ("status", "explain", "plan")
@@ -68,7 +69,7 @@ def test_cli_does_not_claim_that_the_gate_blocks_the_rollout_if_the_gate_is_inac
     lab.commit(CP, FIRST)
     lab.person.admission.bound = missing != "binding"
     if missing == "permit":
-        permits.delete(lab.person)
+        permit_edits.delete(lab.person)
     for text in screens(lab):
         assert ("held" in text, "[gate]" in text, PAUSED_ANNOTATION in text) == (False, True, True)
     assert lab.cli("plan").exit_code == 3
@@ -132,7 +133,7 @@ def test_status_explains_that_a_pool_is_blocked_because_the_active_run_does_not_
 @pytest.mark.thorough
 def test_pool_is_not_reported_as_held_while_a_manual_override_opens_its_gate(lab: Enforced) -> None:
     lab.commit(FIRST)
-    permits.override(lab.person, f"MachineDeployment/{FIRST}")
+    permit_edits.override(lab.person, f"MachineDeployment/{FIRST}")
     for text in screens(lab):
         assert ("held" in text, "alice: repair" in text, "gate close" in text) == (False, True, True)
 

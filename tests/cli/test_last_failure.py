@@ -11,6 +11,7 @@ from tests.cli.enforced import FIRST, Enforced
 from tests.cli.guarded import apply
 from tests.status.ended import finish
 from tests.status.world import RUN, node, put, run
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 TALOSCTL = {"preconditions": "talosctl"}
@@ -103,7 +104,7 @@ def test_every_kind_of_failure_is_cited_until_a_spec_changes(
 
 def test_failure_is_cited_from_the_lease_after_argo_has_deleted_the_workflow(lab: Enforced, tmp_path: Path) -> None:
     lab.commit(FIRST)
-    faults.hang(lab.person, f"{FIRST}-4")
+    extra_faults.hang(lab.person, f"{FIRST}-4")
     finish(lab.person, tmp_path, enforce="true", workersTimeout="20m", repairAfter="2h")
     lab.person.drop_workflow(RUN)
     assert not lab.person.list(WORKFLOW, "argo", "", dict)

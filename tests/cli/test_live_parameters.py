@@ -5,10 +5,10 @@ import json
 import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.simulator import permits
 from tests.cli.enforced import FIRST, Enforced
 from tests.cli.guarded import apply, supervise
 from tests.status.world import RUN, parameters, run
+from tests.support import permit_edits
 from workflows.live.run import read_run
 from workflows.live.situation import _parameters
 
@@ -25,7 +25,7 @@ def test_status_lists_a_replacement_whose_after_machine_hook_has_not_succeeded(l
     lab.person.advance(3600)
     apply(lab, hooks=HOOKS)
     stored = lab.person.list(ROLLOUT_PERMIT, "default", "", dict)[0]["status"]["replacements"]
-    permits.patch(lab.person, replacements={name: stored[name] | {"pending": [{"machine": name}]}})
+    permit_edits.patch(lab.person, replacements={name: stored[name] | {"pending": [{"machine": name}]}})
     assert [each["name"] for each in lab.document("status")["gate"]["replacements"]] == [name]
     assert "[replacement]" in lab.cli("gate", "open", "--machine", f"{FIRST}-2", "--reason", "x", "--dry-run").stderr
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.cli.conftest import Run
 from tests.cli.enforced import FIRST, SECOND, Enforced, commands_in
 from tests.cli.fakeapi import status
@@ -15,6 +15,7 @@ from tests.cli.guarded import CHECKS, SEEN, apply, supervise
 from tests.cli.test_fleet import configure, states
 from tests.status.test_screens import SCHEMA
 from tests.status.world import RUN
+from tests.support import permit_edits
 from workflows.live.document import Status
 from workflows.status.follow import changes
 
@@ -88,7 +89,7 @@ def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_fini
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "held")]
 
     assert json.loads(shlex.split(close)[-1]) == {"status": {"replacements": {LAST: None}}}
-    permits.patch(lab.person, replacements={})
+    permit_edits.patch(lab.person, replacements={})
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
 
 
@@ -118,7 +119,7 @@ def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes
     fail_after_the_last_machine(lab)
     before = Status.model_validate(lab.document("status"))
     assert f"replacement of {LAST}  waits for check storage (failing)" in changes(None, before)
-    permits.patch(lab.person, replacements={})
+    permit_edits.patch(lab.person, replacements={})
     assert f"replacement of {LAST}  closed" in changes(before, Status.model_validate(lab.document("status")))
 
 

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
-from guards.simulator import strict
 from tests.authoring.lua import health
 from tests.authoring.manifests.test_health import DEPLOYMENTS, at
 from tests.cli import test_doctor
@@ -19,6 +18,7 @@ from tests.cli.test_doctor_gate import problems
 from tests.cli.test_protect import account, site
 from tests.plan.test_protection import ONE_LESS, TWO_LESS, gate
 from tests.plan.test_removals import commit, without
+from tests.support import strict
 from tests.verify.trees import CLUSTER
 from workflows.manifests.admission import deletion
 from workflows.manifests.admission import health as hints

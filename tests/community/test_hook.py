@@ -11,6 +11,7 @@ from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation, community_faults, etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.timing import NEVER
+from tests.support import extra_faults
 
 PARAMETERS = Parameters.model_validate({"clusterName": "homelab"})
 MINUTE = 60
@@ -53,7 +54,7 @@ def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdu
     community_faults.stop_provider(world)
     assert stages(world, 3 * MINUTE) == {"cp-1": "etcd-hook"}
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook"}
-    community_faults.start_provider(world)
+    extra_faults.start_provider(world)
     assert "cp-1" not in stages(world, MINUTE)
 
 
@@ -101,7 +102,7 @@ def test_deleting_machine_that_lacks_the_providers_pre_terminate_hook_blocks_oth
     world.plan("cp-2", drain=NEVER)
     del faults.named(world, "cp-2").annotations[ETCD_HOOK]
     faults.delete(world, "cp-2")
-    community_faults.start_provider(world)
+    extra_faults.start_provider(world)
     assert stages(world, MINUTE) == {"cp-1": "unserved-hook", "cp-2": "drain"}
 
 

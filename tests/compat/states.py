@@ -11,10 +11,10 @@ from guards.core.permits import MACHINE_SET, Permit
 from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.permits import read_gate
 from guards.shared.naming import lease_name, permit_name
-from guards.simulator import permits
 from tests.gate.harness import Cluster
 from tests.gate.test_checks import Checked
 from tests.hooks.argo import AFTER, Hooked
+from tests.support import permit_edits
 from workflows.gate.record import Author, opened
 from workflows.site import Site
 
@@ -47,7 +47,7 @@ def _open_gate(cluster: Cluster) -> None:
     old = next(each for each in cluster.all("MachineSet") if each.replicas)
     target = Permit(MACHINE_SET, old.name, old.uid, old.generation, old.replicas - 1)
     body = opened(read_gate(cluster, "default", "homelab"), (target,), Author("alice", "failing disk", cluster.now()))
-    permits.patch(cluster, **body["status"])
+    permit_edits.patch(cluster, **body["status"])
 
 
 def revoked() -> Cluster:

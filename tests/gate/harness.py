@@ -8,10 +8,11 @@ from guards.core.verdict import Result, Wait
 from guards.kube.argo.suspensions import node_for
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.simulator import LAB, SimulatedTalos, Simulation, faults, permits
+from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.steps import Environment, run_step
 from tests.driver import retried, run_in_order
 from tests.gate.judge import Judge
+from tests.support import permit_edits
 
 LEASE = "capi-rollout-homelab"
 CP, W = ["cp-1", "cp-2", "cp-3"], ["w-1", "w-2", "w-3"]
@@ -55,7 +56,7 @@ class Cluster(Simulation):
 
     @property
     def unrevoked(self) -> list[dict]:
-        return [entry for entry in permits.status(self).get("permits") or [] if "revokedAt" not in entry]
+        return [entry for entry in permit_edits.status(self).get("permits") or [] if "revokedAt" not in entry]
 
     @property
     def converged(self) -> bool:

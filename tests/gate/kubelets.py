@@ -8,9 +8,9 @@ from datetime import timedelta
 from guards.checks.heartbeats import HeartbeatMonitor, read_lease
 from guards.core.heartbeats import INTERVAL, NodeLease
 from guards.kube.errors import Unreachable
-from guards.simulator import lags
 from tests.driver import Killed
 from tests.gate.harness import Cluster
+from tests.support import lags
 
 RENEWAL = 10.4
 """The longest time between two renewals of a kubelet with the default settings."""

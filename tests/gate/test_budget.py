@@ -3,10 +3,11 @@
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import etcd_faults, faults, gaps, lags, permits
+from guards.simulator import etcd_faults, faults
 from guards.simulator.deployments import sets_of
 from guards.simulator.timing import NEVER
 from tests.gate.harness import CP, Cluster, W
+from tests.support import gaps, lags, permit_edits
 
 
 @pytest.mark.thorough
@@ -19,7 +20,7 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
     run.succeeded()
     assert (cluster.removed, cluster.judge.peak, len(cluster.grants)) == (CP + W, 1, 6)
     assert not run.logged("unpermitted")
-    assert permits.status(cluster)["run"] == "argo/run-1"
+    assert permit_edits.status(cluster)["run"] == "argo/run-1"
 
 
 def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_replicas():
@@ -38,7 +39,7 @@ def test_used_permit_does_not_become_valid_again_when_its_commit_is_reverted_and
     cluster.on_removal("w-1", cluster.change, "w", config="w-1")
     cluster.run(0.1, scope="workers")
     assert cluster.unrevoked
-    permits.patch(cluster, currentSets={})  # only the generation is left to reject the write
+    permit_edits.patch(cluster, currentSets={})  # only the generation is left to reject the write
     cluster.advance(100)
     assert cluster.converged
     cluster.commit("w")
@@ -55,7 +56,7 @@ def test_run_times_out_after_removing_only_one_machine_if_its_replacement_never_
     cluster.advance(700)
     assert (run.exit, cluster.removed) == (4, [f"{pool}-1"])
     assert "Brake:" not in run.sentence
-    assert run.sentence[:60] in permits.status(cluster)["message"]
+    assert run.sentence[:60] in permit_edits.status(cluster)["message"]
 
 
 @pytest.mark.parametrize(("budget", "pools"), [("1", ["a"]), ("2", ["a", "b"])])

@@ -4,9 +4,10 @@ from datetime import datetime
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from guards.simulator.state import COMMUNITY
 from tests.gate.harness import Cluster
+from tests.support import permit_edits
 
 pytestmark = pytest.mark.thorough
 
@@ -64,5 +65,5 @@ def test_renewal_notices_a_pause_that_a_stalled_watch_has_hidden(cluster: Cluste
 def test_gated_delete_ignores_the_expiry() -> None:
     cluster = Cluster(provider=COMMUNITY)
     machine, past = cluster.machine("cp-1"), {"expiresAt": "2000-01-01T00:00:00Z"}
-    permits.patch(cluster, permits=[{"kind": "Machine", "name": "cp-1", "uid": machine.uid} | past])
+    permit_edits.patch(cluster, permits=[{"kind": "Machine", "name": "cp-1", "uid": machine.uid} | past])
     assert (cluster.admission.admits_delete(machine), cluster.admission.admits_leaving(machine)) == (True, False)

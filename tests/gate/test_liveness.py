@@ -8,6 +8,7 @@ from guards.parameters import Parameters
 from guards.runner.gatekeeper import why_not_live
 from guards.simulator import METAL, faults, permits
 from tests.gate.harness import Cluster, W
+from tests.support import permit_edits
 
 
 def unbind(cluster):
@@ -16,10 +17,10 @@ def unbind(cluster):
 
 def freeze(cluster):
     cluster.admission.frozen = cluster.admission.cached
-    permits.patch(cluster, message="unseen by admission")
+    permit_edits.patch(cluster, message="unseen by admission")
 
 
-@pytest.mark.parametrize("fault", [unbind, freeze, permits.delete])
+@pytest.mark.parametrize("fault", [unbind, freeze, permit_edits.delete])
 def test_preflight_refuses_a_rollout_if_the_admission_gate_is_not_in_effect(fault):
     cluster = Cluster("cp", timings=METAL)
     fault(cluster)
@@ -51,7 +52,7 @@ def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect
 def test_run_succeeds_even_if_the_admission_policy_sees_changes_to_the_rollout_permit_with_a_delay(lag):
     cluster = Cluster("cp")
     cluster.admission.lag = lag
-    permits.patch(cluster, message="the previous run has just ended")
+    permit_edits.patch(cluster, message="the previous run has just ended")
     cluster.run().succeeded()
 
 
@@ -69,7 +70,7 @@ def test_run_grants_no_permit_while_the_admission_policy_sees_an_outdated_copy_o
 @pytest.mark.thorough
 def test_rollout_waits_until_a_deleted_rolloutpermit_is_recreated():
     cluster = Cluster("cp")
-    cluster.on_removal("cp-1", permits.delete, cluster)
+    cluster.on_removal("cp-1", permit_edits.delete, cluster)
     cluster.at(150, lambda: permits.install(cluster))
     run = cluster.run()
     run.succeeded()
@@ -89,7 +90,9 @@ def test_run_logs_a_machine_that_was_removed_without_a_permit_and_still_succeeds
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("bypass", [unbind, lambda c: permits.override(c, "Cluster/homelab")], ids=["dead", "open"])
+@pytest.mark.parametrize(
+    "bypass", [unbind, lambda c: permit_edits.override(c, "Cluster/homelab")], ids=["dead", "open"]
+)
 def test_run_fails_and_suggests_pausing_if_the_budget_is_violated_while_the_gate_is_bypassed(bypass):
     cluster = Cluster("cp")
     for name in ("cp-4", "cp-5"):
@@ -121,7 +124,7 @@ def test_run_fails_with_a_budget_violation_if_an_operator_deletes_two_workers_at
 @pytest.mark.thorough
 def test_run_logs_who_opened_the_gate_for_a_pool_and_does_not_report_its_removals_as_unpermitted():
     cluster = Cluster("w")
-    permits.override(cluster, "MachineDeployment/w")
+    permit_edits.override(cluster, "MachineDeployment/w")
     run = cluster.run()
     run.succeeded()
     assert "alice" in run.log
@@ -134,9 +137,9 @@ def test_next_permit_is_delayed_while_an_operators_gate_override_is_still_unused
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.back_off()
     if target == "pool":
-        permits.override(cluster, "MachineDeployment/b")
+        permit_edits.override(cluster, "MachineDeployment/b")
     else:
-        permits.override(cluster, f"MachineSet/{cluster.machine('b-1').owner.name}", generation=1, floor=0)
+        permit_edits.override(cluster, f"MachineSet/{cluster.machine('b-1').owner.name}", generation=1, floor=0)
     cluster.run(scope="workers").succeeded()
     assert cluster.judge.peak == 1
     assert cluster.grants[0].at > cluster.judge.removals["b-1"].at

@@ -4,9 +4,10 @@ arrive during a run.
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.driver import Killed
 from tests.gate.harness import CP, NEW, Cluster, Run, W
+from tests.support import extra_faults, permit_edits
 
 
 @pytest.mark.thorough
@@ -29,7 +30,7 @@ def test_minor_upgrade_under_a_cluster_wide_budget_replaces_the_control_plane_fi
 def test_rollout_permit_status_message_names_the_machine_whose_removal_is_blocked():
     cluster = Cluster("cp", "w")
     cluster.run(10)
-    assert "w-1 is held" in permits.status(cluster)["message"]
+    assert "w-1 is held" in permit_edits.status(cluster)["message"]
 
 
 @pytest.mark.thorough
@@ -43,7 +44,7 @@ def test_run_with_scope_control_plane_grants_no_permit_for_workers():
 def test_workers_get_no_permit_while_a_control_plane_machine_is_not_ready():
     cluster = Cluster("w")
     cluster.on_removal("w-1", faults.not_ready, cluster, "cp-2")
-    cluster.at(120, lambda: faults.recover(cluster, "cp-2"))
+    cluster.at(120, lambda: extra_faults.recover(cluster, "cp-2"))
     cluster.run(scope="workers").succeeded()
     assert cluster.grants[1].at >= 125
 

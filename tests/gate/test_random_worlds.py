@@ -10,6 +10,7 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import LAB, faults
 from tests.driver import Killed
 from tests.gate.harness import NEW, Cluster
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 
@@ -76,7 +77,7 @@ def disturb(cluster: Cluster, random: Random) -> None:
     match what:
         case "not-ready" | "power":
             (faults.power_loss if what == "power" else faults.not_ready)(cluster, machine.name)
-            cluster.after(duration, lambda: machine.deleted or faults.recover(cluster, machine.name))
+            cluster.after(duration, lambda: machine.deleted or extra_faults.recover(cluster, machine.name))
             cluster.after(duration, cluster.poke, pool)
         case "commit":
             cluster.commit(pool.name)

@@ -3,10 +3,11 @@
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import METAL, faults, permits
+from guards.simulator import METAL, faults
 from guards.simulator.fault import hang_at_birth
 from guards.simulator.timing import NEVER
 from tests.gate.harness import CP, NEW, Cluster, W
+from tests.support import permit_edits
 
 
 @pytest.mark.thorough
@@ -41,7 +42,7 @@ def test_run_refused_because_too_many_machines_are_down_suggests_the_gate_open_c
         assert "gate open" in run.sentence
         assert f"--machine {name}" in run.sentence
         old = cluster.machine(name).owner
-        permits.override(cluster, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
+        permit_edits.override(cluster, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
     cluster.advance(700)
     cluster.run().succeeded()
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
@@ -250,9 +251,9 @@ def test_run_permits_scaling_an_old_machine_set_to_zero_if_that_set_cannot_creat
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
     cluster.change("w", version="v1.36.0")
-    permits.override(cluster, "MachineDeployment/w")
+    permit_edits.override(cluster, "MachineDeployment/w")
     cluster.advance(60)
-    permits.patch(cluster, overrides={})
+    permit_edits.patch(cluster, overrides={})
     cluster.change("w", version="v1.35.0")
     cluster.advance(60)
     cluster.run().succeeded()

@@ -6,10 +6,11 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, gaps
+from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.driver import Killed
 from tests.gate.harness import Cluster, Run
+from tests.support import extra_faults, gaps
 
 
 @pytest.fixture
@@ -77,7 +78,7 @@ def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_r
 
     cluster.around_write = note
     cluster.after(20, faults.not_ready, cluster, "c-1")
-    cluster.after(90, faults.recover, cluster, "c-1")
+    cluster.after(90, extra_faults.recover, cluster, "c-1")
     cluster.run(150, scope="workers")
     assert len(cluster.grants) == 2
     assert recorded == [["a-1"]] * len(recorded) != []
@@ -98,7 +99,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
 def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_after_its_revocation(cluster):
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
-    cluster.after(63, faults.recover, cluster, "c-1")
+    cluster.after(63, extra_faults.recover, cluster, "c-1")
     cluster.after(70, cluster.nudge, "a")
     run = cluster.run(scope="workers")
     run.succeeded()
@@ -208,7 +209,7 @@ def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
     cluster.plan("cp-4", ready=NEVER)
     faults.not_ready(cluster, "w-3")
     cluster.back_off()
-    cluster.after(60, faults.recover, cluster, "w-3")
+    cluster.after(60, extra_faults.recover, cluster, "w-3")
     cluster.run(70)
     (grant,) = (grant for grant in cluster.grants if grant.pool.name == "w")
     assert grant.ended <= 1810 + 61

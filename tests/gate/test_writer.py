@@ -5,9 +5,10 @@ cluster's objects.
 import pytest
 
 from guards.kube.errors import Unreachable
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.driver import Killed
 from tests.gate.harness import CP, LEASE, Cluster, Run, W
+from tests.support import extra_faults, permit_edits
 
 
 def grants_something(body):
@@ -17,7 +18,7 @@ def grants_something(body):
 def test_preflight_does_not_write_the_rollout_permit():
     cluster = Cluster("cp", "w")
     assert Run(cluster).step("preflight").decision == "roll"
-    assert permits.status(cluster) == {}
+    assert permit_edits.status(cluster) == {}
 
 
 @pytest.mark.thorough
@@ -25,7 +26,7 @@ def test_preflight_does_not_write_the_rollout_permit():
 def test_step_without_a_workflow_or_in_watch_mode_grants_no_permit(parameters):
     cluster = Cluster("cp")
     assert Run(cluster, **parameters).step("control-plane").exit != 0
-    assert permits.status(cluster) == {}
+    assert permit_edits.status(cluster) == {}
 
 
 def test_a_lost_pod_stops_the_rollout_after_the_current_machine():
@@ -37,7 +38,7 @@ def test_a_lost_pod_stops_the_rollout_after_the_current_machine():
 
 FENCES = {
     "lease-taken": lambda c, run: faults.edit_lease(c, LEASE, holderIdentity="argo/other/other"),
-    "lease-deleted": lambda c, run: faults.drop_lease(c, LEASE),
+    "lease-deleted": lambda c, run: extra_faults.drop_lease(c, LEASE),
     "workflow-stopped": lambda c, run: run.stop(),
     "workflow-failed": lambda c, run: run.publish("Failed"),
     "workflow-deleted": lambda c, run: c.drop_workflow(run.name),
@@ -62,10 +63,10 @@ def test_second_run_is_refused_and_leaves_the_first_runs_permit_unchanged():
     cluster = Cluster("w")
     cluster.back_off()
     cluster.run(10, scope="workers")
-    before = permits.status(cluster)
+    before = permit_edits.status(cluster)
     assert cluster.run(scope="workers").exit == 3
     assert cluster.unrevoked
-    assert permits.status(cluster) == before
+    assert permit_edits.status(cluster) == before
 
 
 @pytest.mark.thorough
@@ -73,10 +74,10 @@ def test_exiting_pod_does_not_overwrite_the_rollout_permit_if_another_run_has_ta
     cluster = Cluster("w")
     cluster.back_off()
     cluster.after(20, faults.edit_lease, cluster, LEASE, holderIdentity="argo/other/other")
-    cluster.after(20, permits.patch, cluster, run="argo/other")
+    cluster.after(20, permit_edits.patch, cluster, run="argo/other")
     cluster.after(21, cluster.hold)
     cluster.run(200, scope="workers")
-    assert permits.status(cluster)["run"] == "argo/other"
+    assert permit_edits.status(cluster)["run"] == "argo/other"
     assert cluster.unrevoked
 
 
@@ -115,13 +116,13 @@ def test_granting_a_permit_does_not_overwrite_an_override_that_was_added_at_the_
     def race(body, send):
         if grants_something(body):
             cluster.around_write = lambda body, send: send()
-            permits.override(cluster, "MachineDeployment/w")
-            permits.patch(cluster, overrideHistory=history)
+            permit_edits.override(cluster, "MachineDeployment/w")
+            permit_edits.patch(cluster, overrideHistory=history)
         return send()
 
     cluster.around_write = race
     cluster.run().succeeded()
-    status = permits.status(cluster)
+    status = permit_edits.status(cluster)
     assert (list(status["overrides"]), status["overrideHistory"]) == (["MachineDeployment/w"], history)
 
 

@@ -7,6 +7,7 @@ from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, HOUR, IN_PLACE, LONG_SOAK, canary
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
@@ -21,7 +22,7 @@ def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
 def test_replacing_a_broken_or_degraded_machine_runs_all_hooks(pool, state):
     lab, name = Hooked(pool), f"{pool}-3"
     faults.annotate(lab, name, DELETE_MACHINE)
-    (faults.not_ready if state == "broken" else faults.pressure)(lab, name)
+    (faults.not_ready if state == "broken" else extra_faults.pressure)(lab, name)
     lab.advance(200)
     lab.run().succeeded()
     assert lab.order[:3] == [(START, ""), (BEFORE, name), (AFTER, name)]

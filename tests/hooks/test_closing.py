@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from guards.core.replacements import Cause, Departure, Replacement
-from guards.simulator import permits
 from tests.hooks.argo import AFTER, Hooked
 from tests.hooks.typed import type_patch
 from tests.records.builders import NOON, WORKERS_KEY
 from tests.replacement.lab import HOUR, IN_PLACE, SOAK, SOAKING
+from tests.support import permit_edits
 
 RECORD = Replacement(name="w-1", pool=WORKERS_KEY, cause=Cause.PERMIT, opened_at=NOON, departed="w-1")
 TWO = (Departure("w-1"), Departure("w-3"))
@@ -40,7 +40,7 @@ def test_command_for_a_failed_hook_keeps_the_hook_of_another_machine_even_if_it_
     lab.revert("w")
     lab.break_node("w-3")
     failed = lab.rerun()
-    assert [each["machine"] for each in permits.status(lab)["replacements"]["w-1"]["pending"]] == ["w-1", "w-3"]
+    assert [each["machine"] for each in permit_edits.status(lab)["replacements"]["w-1"]["pending"]] == ["w-1", "w-3"]
     assert [type_patch(lab, failed.sentence) for _ in range(2)] == [True, False]
     lab.run().succeeded()
     assert [(call.ok, call.values["prepared"]) for call in lab.called(AFTER, "w-3")] == [(True, "disk of w-3")]
@@ -82,7 +82,7 @@ def test_notification_about_a_hanging_hook_offers_to_drop_only_that_hook(workers
     lab.run(2 * HOUR, until=lambda: lab.urgent, pollInterval="5m")
     assert "discards the afterMachine hooks of w-1:" in lab.urgent[0].text
     assert type_patch(lab, lab.urgent[0].text)
-    assert not permits.status(lab)["replacements"]["w-1"]["pending"]
+    assert not permit_edits.status(lab)["replacements"]["w-1"]["pending"]
 
 
 @pytest.mark.thorough

@@ -7,6 +7,7 @@ from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.hooks.argo import AFTER, BEFORE, START, Hooked
 from tests.replacement.lab import CLOSED_WINDOW, HOUR, IN_PLACE
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 SLOW = {"pollInterval": "5m", "controlPlaneTimeout": "60m", "workersTimeout": "60m"}
@@ -45,7 +46,7 @@ def test_before_machine_hook_runs_again_only_after_a_hold_of_more_than_ten_minut
         lab.during(BEFORE, suspend, lab, seconds)
     elif hold == "other machine":
         lab.during(BEFORE, faults.not_ready, lab, "cp-2")
-        lab.during(BEFORE, lab.after, seconds, faults.recover, lab, "cp-2")
+        lab.during(BEFORE, lab.after, seconds, extra_faults.recover, lab, "cp-2")
     else:
         fails_after_the_hook(lab, seconds)
     if hold == "check and a new pod":

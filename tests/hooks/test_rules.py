@@ -9,10 +9,11 @@ import pytest
 
 from guards.shared.hooks import VALUES
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, gaps, lifecycle
+from guards.simulator import faults, lifecycle
 from tests.gate.harness import CP, NEW, W
 from tests.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
 from tests.replacement.lab import SOAK, SOAKING, STABLE
+from tests.support import gaps
 from workflows.manifests.hook_values import SAMPLES
 
 pytestmark = pytest.mark.thorough

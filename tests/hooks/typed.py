@@ -4,21 +4,21 @@ import json
 import re
 import shlex
 
-from guards.simulator import permits
 from guards.simulator.state import State
+from tests.support import permit_edits
 
 
 def type_patch(world: State, message: str) -> bool:
     """Run the patch command in `message`. Return False, and change nothing, if the API server would reject it."""
     (command,) = re.findall(r"kubectl -n \S+ patch rolloutpermit \S+ --subresource status --type \w+ -p '.*?'", message)
     *_, kind, _, text = shlex.split(command)
-    item = {"status": permits.status(world)}
+    item = {"status": permit_edits.status(world)}
     if kind == "merge":
         for name in json.loads(text)["status"]["replacements"]:
             item["status"].get("replacements", {}).pop(name, None)
     elif not all(_applied(item, **operation) for operation in json.loads(text)):
         return False
-    permits.patch(world, **item["status"])
+    permit_edits.patch(world, **item["status"])
     return True
 
 

@@ -3,8 +3,9 @@
 from collections.abc import Callable
 from random import Random
 
-from guards.simulator import Simulation, clocks, faults, gaps, lags
+from guards.simulator import Simulation, faults
 from guards.simulator.records import MachineRecord
+from tests.support import clocks, gaps, lags
 
 MINUTE = 60.0
 SPAN = 30 * MINUTE

@@ -9,12 +9,13 @@ from hypothesis import strategies as st
 
 from guards.core.evidence import NoAnswer
 from guards.exits import Exit
-from guards.simulator import LAB, SimulatedTalos, Simulation, clocks, etcd_faults, faults, gaps, lags
+from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from guards.simulator.records import RebootFault
 from guards.simulator.timing import NEVER
 from tests.oracle.evidence import Piece, everything
 from tests.oracle.judge import Judge
 from tests.oracle.processes import Pause, Run, Stage, play
+from tests.support import clocks, extra_faults, gaps, lags
 
 IMPATIENT = {"stuckAfter": "3m", "controlPlaneTimeout": "12m", "workersTimeout": "12m", "acknowledge": "true"}
 """Run parameters with short timeouts, for machines that boot in seconds."""
@@ -22,8 +23,8 @@ CONTROL_PLANE, WORKERS = "homelab-cp", "homelab-workers"
 
 TROUBLES: dict[str, Callable[[Simulation, str], None]] = {
     "loses power": faults.power_loss,
-    "hangs": faults.hang,
-    "is back": faults.recover,
+    "hangs": extra_faults.hang,
+    "is back": extra_faults.recover,
     "is deleted by a person": faults.delete,
     "is silent": lambda world, name: faults.silence(world, name, NoAnswer.UNREACHABLE),
     "speaks again": lambda world, name: faults.silence(world, name, None),
@@ -37,9 +38,9 @@ TROUBLES: dict[str, Callable[[Simulation, str], None]] = {
     "is paused": lambda world, name: faults.pause(world, "Machine", name),
     "stops its etcd": etcd_faults.stop_etcd,
     "leaves a dead voter under its name": etcd_faults.outlive,
-    "has a member of another name": lambda world, name: etcd_faults.rename_member(world, name, "somebody"),
+    "has a member of another name": lambda world, name: extra_faults.rename_member(world, name, "somebody"),
     "becomes a learner": etcd_faults.demote,
-    "has an unstarted member": etcd_faults.unstart,
+    "has an unstarted member": extra_faults.unstart,
     "tells another member list": lambda world, name: etcd_faults.differ(world, name, f"{CONTROL_PLANE}-2"),
 }
 """Faults that affect one machine, keyed by the description that a failing example prints."""

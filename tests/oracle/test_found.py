@@ -5,9 +5,10 @@ from functools import partial
 import pytest
 
 from guards.exits import Exit
-from guards.simulator import Simulation, faults, gaps, lags
+from guards.simulator import Simulation, faults
 from guards.simulator.scenarios import CONTROL_PLANE, NEW_VERSION, SCENARIOS
 from tests.oracle.processes import Run, Stage, play
+from tests.support import gaps, lags
 
 pytestmark = pytest.mark.thorough
 

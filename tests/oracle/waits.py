@@ -25,6 +25,7 @@ from tests.driver import Killed
 from tests.gate.harness import Abandoned, Cluster, Run
 from tests.gate.judge import available, leaving
 from tests.gate.test_expected_waits import pages
+from tests.support import extra_faults
 
 HOUR = 3600
 PERIOD = 3 * HOUR
@@ -260,7 +261,7 @@ class Rollout(Cluster):
     def _recover(self, machine: MachineRecord) -> None:
         del self.failed[machine.name]
         if not (machine.deleted or machine.away):
-            faults.recover(self, machine.name)
+            extra_faults.recover(self, machine.name)
 
     def take(self, event: str) -> bool:
         found = event in self.pending

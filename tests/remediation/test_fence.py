@@ -14,6 +14,7 @@ from guards.steps import run_step
 from tests.driver import Killed
 from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
 from tests.remediation.leases import put_lease
+from tests.support import extra_faults
 
 WORKER = f"{WORKERS}-4"
 
@@ -101,7 +102,7 @@ def test_argo_retry_does_not_reset_remediation_budget() -> None:
 def test_run_reboots_no_machine_after_its_lease_was_deleted_even_if_its_pod_restarts() -> None:
     bench = Bench().roll()
     hang_at_birth(bench, WORKER, heals=True)
-    bench.simulation.at(20 * MINUTE, lambda: faults.drop_lease(bench.simulation, LEASE_NAME))
+    bench.simulation.at(20 * MINUTE, lambda: extra_faults.drop_lease(bench.simulation, LEASE_NAME))
     killed_at(bench, 42)
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.TIMED_OUT, 0), bench.text

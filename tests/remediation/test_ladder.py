@@ -11,6 +11,7 @@ from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
 from tests.messages import says
 from tests.remediation.bench import MINUTE, Bench, hang_at_birth, next_run, votes, with_node
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 
@@ -129,12 +130,12 @@ def fails_as_a_member(bench: Bench, fail: Callable[[Simulation, str], object]) -
 
 
 def hangs_and_is_gone_from_etcd(world: Simulation, name: str) -> None:
-    faults.hang(world, name)
+    extra_faults.hang(world, name)
     etcd_faults.leave_etcd(world, name)
 
 
 def hangs_with_its_etcd(world: Simulation, name: str) -> None:
-    faults.hang(world, name)
+    extra_faults.hang(world, name)
     etcd_faults.stop_etcd(world, name)
 
 

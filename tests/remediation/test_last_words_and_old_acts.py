@@ -29,6 +29,7 @@ from tests.core.builders import WORKERS as WORKER_SCOPE
 from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, next_run
 from tests.remediation.interposed import Counter, Interposed
 from tests.remediation.leases import put_lease, stored
+from tests.support import extra_faults
 
 FAILS_AT = 10 * MINUTE
 """The time at which a second worker goes down, causing an immediate budget violation."""
@@ -219,7 +220,7 @@ def test_machine_that_was_missing_from_one_poll_is_not_rebooted_a_second_time() 
     put_lease(world, LeaseState(acts=(old,)))
     for second, value in ((400, True), (402, False)):
         world.at(second, lambda value=value: (hidden.__setitem__(0, value), world.touch(faults.named(world, name))))
-    world.at(420, lambda: faults.hang(world, name))
+    world.at(420, lambda: extra_faults.hang(world, name))
     bench.run()
     assert uid in stored(world)["capi-rollout/budget"]
     assert uid not in world.reboots or not world.reboots[uid]

@@ -29,6 +29,7 @@ from tests.core.builders import down, machine, old, pool, snapshot
 from tests.messages import says
 from tests.remediation.bench import LEASE_NAME, RUN, UID, Bench
 from tests.remediation.leases import OTHER, held_by_another
+from tests.support import extra_faults
 
 WORKERS, CONTROL_PLANE = Scope.WORKERS, Scope.CONTROL_PLANE
 
@@ -407,7 +408,7 @@ def test_run_that_failed_only_because_replicas_changed_does_not_block_the_next_r
 
 def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> None:
     pod = Pod(first_pod()[0].bench)
-    faults.drop_lease(pod.world, LEASE_NAME)
+    extra_faults.drop_lease(pod.world, LEASE_NAME)
     pod.session.take_up()
     assert f"Lease {LEASE_NAME} was deleted" in pod.lines[0]
     assert pod.world.find("Lease", LEASE_NAME) is None

@@ -6,6 +6,7 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from tests.driver import Killed
 from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 NAME = f"{WORKERS}-4"
@@ -32,10 +33,10 @@ def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_for_its_
 
     world.once(with_node(world, NAME), goes_dark)
     killed(bench)
-    faults.recover(world, NAME)
+    extra_faults.recover(world, NAME)
     world.advance(minutes * MINUTE)
     faults.power_loss(world, NAME)
-    world.engine.after(4 * MINUTE, lambda: faults.recover(world, NAME))
+    world.engine.after(4 * MINUTE, lambda: extra_faults.recover(world, NAME))
     world.advance(50)
     bench.again()
     bench.run()
@@ -50,10 +51,10 @@ def test_machine_that_recovered_while_no_pod_was_polling_is_not_deleted_when_it_
     killed(bench)
     world.broken.discard(NAME)
     world.plan(NAME, ready=20.0, settle=5.0)
-    faults.recover(world, NAME)
+    extra_faults.recover(world, NAME)
     world.advance(180 * MINUTE)
     faults.not_ready(world, NAME, "kubelet is restarting")
-    world.engine.after(3 * MINUTE, lambda: faults.recover(world, NAME))
+    world.engine.after(3 * MINUTE, lambda: extra_faults.recover(world, NAME))
     bench.again()
     bench.run()
     assert (bench.reboots, bench.deletes) == (1, 0), bench.text

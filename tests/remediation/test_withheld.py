@@ -31,6 +31,7 @@ from tests.remediation.bench import LEASE_NAME, RUN, UID, Bench
 from tests.remediation.interposed import Counter, Interposed
 from tests.remediation.leases import OTHER, held_by_another, stored
 from tests.remediation.test_crashes import bench_of
+from tests.support import extra_faults
 
 STUCK = f"{WORKERS}-4"
 
@@ -64,7 +65,7 @@ def boots_earlier(world: Simulation) -> None:
 
 
 CHANGES: dict[str, tuple[Callable[[Simulation], object], str]] = {
-    "it is Ready": (lambda w: faults.recover(w, STUCK), "it has just made progress"),
+    "it is Ready": (lambda w: extra_faults.recover(w, STUCK), "it has just made progress"),
     "another one is down": (
         lambda w: faults.not_ready(w, f"{WORKERS}-2"),
         f"{WORKERS}-2 is not confirmed available",

@@ -14,6 +14,7 @@ from guards.simulator import faults, lifecycle, permits
 from tests.driver import Killed
 from tests.gate.harness import Abandoned, Run
 from tests.replacement.observed import Observed
+from tests.support import permit_edits
 
 HOUR, DAY = 3600, 86400
 STABLE, SOAK, REPAIR = 20, 200, 120
@@ -197,16 +198,16 @@ class Lab(Observed):
         self.advance(REPAIR + 10)
 
     def close_records(self) -> None:
-        permits.patch(self, replacements={})
+        permit_edits.patch(self, replacements={})
 
     def override(self, name: str) -> None:
         """Write the override that `capi-rollout gate open --machine` writes, and trigger the controller's reconcile."""
         machine = self.machine(name)
         if machine.pool is self.control_plane:
-            permits.override(self, f"Machine/{name}")
+            permit_edits.override(self, f"Machine/{name}")
         else:
             old = machine.owner
-            permits.override(self, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
+            permit_edits.override(self, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
             self.nudge(machine.pool.name)
 
     def revert(self, pool: str) -> None:
@@ -214,10 +215,10 @@ class Lab(Observed):
 
     def drop_status(self, *fields: str) -> None:
         """Remove these fields from the RolloutPermit's status, or recreate the object without any."""
-        kept = {key: value for key, value in permits.status(self).items() if fields and key not in fields}
-        permits.delete(self)
+        kept = {key: value for key, value in permit_edits.status(self).items() if fields and key not in fields}
+        permit_edits.delete(self)
         permits.install(self)
-        permits.patch(self, **kept)
+        permit_edits.patch(self, **kept)
 
     def restore_with_new_uids(self) -> None:
         """Give every Cluster API object a new UID, as a restore from a backup does."""

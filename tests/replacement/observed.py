@@ -3,8 +3,8 @@
 import math
 from types import SimpleNamespace
 
-from guards.simulator import permits
 from tests.gate.harness import Cluster
+from tests.support import permit_edits
 
 ATTENTION = "capi-rollout.attention.homelab"
 
@@ -38,7 +38,7 @@ class Observed(Cluster):
 
     @property
     def records(self) -> list[dict]:
-        return list((permits.status(self).get("replacements") or {}).values())
+        return list((permit_edits.status(self).get("replacements") or {}).values())
 
     @property
     def only_record(self) -> dict:

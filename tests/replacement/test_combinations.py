@@ -5,8 +5,9 @@ or a budget of two.
 import pytest
 
 from guards.kube.errors import Conflict, Unreachable
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.replacement.lab import CLOSED_WINDOW, HOUR, LONG_SOAK, PATIENT, SOAK, SOAKING, Lab, canary
+from tests.support import extra_faults, permit_edits
 
 pytestmark = pytest.mark.thorough
 
@@ -96,7 +97,7 @@ def test_new_machine_must_still_finish_its_soak_time_after_a_restore_from_backup
     assert (lab.removed, lab.only_record["successor"]) == (["w-1"], "w-4")
 
 
-@pytest.mark.parametrize(("pool", "fault"), [("cp", faults.not_ready), ("w", faults.pressure)])
+@pytest.mark.parametrize(("pool", "fault"), [("cp", faults.not_ready), ("w", extra_faults.pressure)])
 def test_new_machine_that_fails_during_its_soak_is_not_removed_even_if_its_commit_was_reverted(pool, fault):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **LONG_SOAK)
@@ -129,7 +130,7 @@ def test_operator_is_alerted_when_a_flapping_machine_keeps_restarting_its_soak()
     lab = Lab("w")
     for second in range(2400, 4 * HOUR, 2400):
         lab.at(second, lambda: faults.not_ready(lab, "w-4"))
-        lab.at(second + 20, lambda: faults.recover(lab, "w-4"))
+        lab.at(second + 20, lambda: extra_faults.recover(lab, "w-4"))
     lab.run(4 * HOUR, **PATIENT | {"pollInterval": "10m"}, **canary(soak="1h"))
     assert (lab.removed, len(lab.urgent), lab.alerting) == (["w-1"], 1, True)
 
@@ -139,7 +140,7 @@ def test_unused_gate_override_for_a_reverted_commit_does_not_block_a_later_rollo
     lab.check()
     lab.back_off()
     old = lab.machine("w-1").owner
-    permits.override(lab, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
+    permit_edits.override(lab, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
     lab.revert("w")
     lab.advance(HOUR)
     lab.commit("cp")

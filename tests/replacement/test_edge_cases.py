@@ -4,11 +4,12 @@ waits that restart.
 
 import pytest
 
-from guards.simulator import community_faults, etcd_faults, faults, permits
+from guards.simulator import community_faults, etcd_faults, faults
 from guards.simulator.timing import NEVER
 from tests.gate.harness import NEW
 from tests.replacement.lab import APPROVAL, DAY, HOUR, IN_PLACE, PATIENT, SOAKING, Lab, OtherControlPlane, canary
 from tests.replacement.test_notifications import queued
+from tests.support import extra_faults, permit_edits
 
 
 def every(lab, seconds, action):
@@ -18,7 +19,7 @@ def every(lab, seconds, action):
 
 def blip(lab, name, seconds=10):
     faults.not_ready(lab, name)
-    lab.after(seconds, faults.recover, lab, name)
+    lab.after(seconds, extra_faults.recover, lab, name)
 
 
 @pytest.mark.parametrize("node_seen", [True, False], ids=["node-seen", "node-unseen"])
@@ -36,7 +37,7 @@ def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_on
     while not lab.machine(new).node:
         lab.advance(1)
     if how == "pressure":
-        faults.pressure(lab, new)
+        extra_faults.pressure(lab, new)
     if how == "infra":
         faults.break_infrastructure(lab, new)
     if how == "pause":
@@ -93,7 +94,7 @@ def test_control_plane_rollout_waits_while_an_operator_has_opened_the_gate_for_a
     lab.back_off()
     lab.commit("cp")
     lab.check()
-    permits.override(lab, "MachineDeployment/w")
+    permit_edits.override(lab, "MachineDeployment/w")
     lab.advance(2)
     lab.on_removal("cp-1", lab.nudge, "w")
     lab.run(60)
@@ -108,7 +109,7 @@ def test_worker_under_node_pressure_gets_no_permit_while_an_etcd_member_is_missi
     else:
         faults.delete(lab, "cp-1")
         lab.once(lambda: lab.machine("cp-1") is None, lambda: community_faults.stop_provider(lab))
-    faults.pressure(lab, "w-3")
+    extra_faults.pressure(lab, "w-3")
     lab.advance(60)
     lab.run(60, budgetScope="cluster", maxConcurrentUnavailable="1" if trouble == "etcd down" else "2", **IN_PLACE)
     assert lab.permitted == []
@@ -162,7 +163,7 @@ def test_run_reports_a_deadlock_if_an_unavailable_worker_and_a_control_plane_upg
     lab = Lab()
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
-    faults.pressure(lab, "w-3")
+    extra_faults.pressure(lab, "w-3")
     lab.advance(40)
     run = lab.run(900, budgetScope="cluster")
     assert "[cycle]" in run.sentence, run.sentence

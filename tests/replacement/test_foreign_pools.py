@@ -5,9 +5,10 @@ Workers wait for a control plane of an unsupported kind.
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.replacement.lab import LONG_SOAK, Lab, OtherControlPlane
+from tests.support import permit_edits
 
 EXEMPT = {"exempt": "workers/cloud"}
 MINOR = "v1.36.0"
@@ -75,7 +76,7 @@ def test_refusal_of_a_pool_with_max_surge_suggests_exempting_it():
 @pytest.mark.thorough
 def test_run_accepts_a_pool_with_nonzero_max_surge_if_an_operator_has_opened_the_gate_for_it():
     lab = with_cloud_pool(exempt=False)
-    permits.override(lab, "MachineDeployment/cloud")
+    permit_edits.override(lab, "MachineDeployment/cloud")
     lab.commit("cloud", "metal")
     lab.advance(10)
     lab.run(scope="workers").succeeded()

@@ -3,9 +3,10 @@
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, gaps
+from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab
+from tests.support import gaps
 
 HOLDS = {"check": {}, "window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL}
 each_hold = pytest.mark.parametrize("hold", HOLDS)

@@ -5,8 +5,9 @@ delays the end of the run.
 import pytest
 
 from guards.shared.naming import triggered_workflow
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.replacement.lab import LONG_SOAK, SOAK, SOAKING, Lab, canary
+from tests.support import permit_edits
 
 both_waits = pytest.mark.parametrize("wait", ["soak", "check"])
 
@@ -116,7 +117,7 @@ def test_control_plane_gets_no_permit_until_a_revoked_worker_permit_can_no_longe
 def test_control_plane_gets_no_permit_while_a_manually_allowed_worker_removal_is_still_pending():
     lab = Lab("cp", "w")
     lab.stall("w")
-    permits.override(lab, f"MachineSet/{lab.machine('w-1').owner.name}", generation=1, floor=2)
+    permit_edits.override(lab, f"MachineSet/{lab.machine('w-1').owner.name}", generation=1, floor=2)
     lab.run(100, **SOAKING)
     assert (lab.grants, lab.removed) == ([], [])
 

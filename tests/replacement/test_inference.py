@@ -4,10 +4,11 @@ removal between runs.
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.gate.harness import LEASE
 from tests.replacement.lab import IN_PLACE, LONG_SOAK, SOAK, SOAKING, STABLE, Lab, in_place
+from tests.support import extra_faults, permit_edits
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
@@ -15,14 +16,14 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 def upgrade(lab: Lab) -> None:
     """Reduce the RolloutPermit's status to the fields that an older version (commit de0afab) stored."""
     lab.drop_status("replacements", "roster", "clusterUID", "currentSets")
-    entries = permits.status(lab).get("permits") or []
-    permits.patch(lab, permits=[{key: value for key, value in each.items() if key != "ready"} for each in entries])
+    entries = permit_edits.status(lab).get("permits") or []
+    permit_edits.patch(lab, permits=[{key: value for key, value in each.items() if key != "ready"} for each in entries])
 
 
 def restore_everything(lab: Lab) -> None:
     lab.restore_with_new_uids()
     lab.drop_status()
-    faults.drop_lease(lab, LEASE)
+    extra_faults.drop_lease(lab, LEASE)
 
 
 LOSSES = {
@@ -38,7 +39,7 @@ def idle_run(lab: Lab, **parameters: str) -> None:
     lab.check(lambda: False)
     lab.run(40, **parameters)
     lab.stop_run()
-    assert (bool(permits.status(lab)["roster"]), lab.grants) == (True, [])
+    assert (bool(permit_edits.status(lab)["roster"]), lab.grants) == (True, [])
     lab.checks.clear()
 
 

@@ -10,10 +10,11 @@ from guards import __main__ as entry
 from guards import start
 from guards.flags import Command
 from guards.kube.errors import Conflict, Forbidden, Unreachable
-from guards.simulator import faults, lags, permits
+from guards.simulator import faults
 from tests.gate.harness import LEASE, Abandoned
 from tests.hooks.argo import AFTER, Hooked
 from tests.replacement.lab import PATIENT, SOAK, SOAKING, Lab
+from tests.support import extra_faults, lags, permit_edits
 
 
 class Disrupted(Lab):
@@ -147,7 +148,7 @@ def test_sigterm_revokes_the_permit_even_if_the_first_write_conflicts(monkeypatc
 
     def write_first(_body, send):
         lab.around_write = lambda _body, send: send()
-        permits.patch(lab, message="a write that the step had already sent")
+        permit_edits.patch(lab, message="a write that the step had already sent")
         return send()
 
     lab.around_write = write_first
@@ -216,7 +217,7 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
     lab.stop_run()
     lab.restore_with_new_uids()
     lab.drop_status()
-    faults.drop_lease(lab, LEASE)
+    extra_faults.drop_lease(lab, LEASE)
     for record in (each for kind in ("Cluster", "MachineSet", "Machine") for each in lab.all(kind)):
         record.created = lab.wall()
         lab.touch(record)

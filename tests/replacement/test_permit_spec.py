@@ -7,10 +7,11 @@ from functools import cache
 
 import pytest
 
-from guards.simulator import LAB, faults, permits
+from guards.simulator import LAB, faults
 from guards.simulator.deployments import sets_of
 from tests.gate.harness import NEW
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
+from tests.support import extra_faults, permit_edits
 
 FAST_CONTROLLERS = replace(LAB, latency=(0.02, 0.05))
 
@@ -116,7 +117,7 @@ def test_rollout_permit_lists_a_pools_current_machine_set_only_if_that_pool_has_
     lab = Lab("a", "b", workers={"a": 1, "b": 1})
     lab.stall("a")
     lab.run(30, scope="workers")
-    assert permits.status(lab)["currentSets"] == {"a": sets_of(lab, lab.pool("a"))[-1].name}
+    assert permit_edits.status(lab)["currentSets"] == {"a": sets_of(lab, lab.pool("a"))[-1].name}
 
 
 @pytest.mark.parametrize("ending", ["spent", "revoked", "run stopped"])
@@ -189,7 +190,7 @@ def test_permit_for_a_broken_worker_allows_no_removal_once_that_worker_has_recov
     lab = racing("w")
     lab.break_node("w-3")
     lab.stall("w")
-    lab.on_grant(faults.recover, lab, "w-3", delay=20)
+    lab.on_grant(extra_faults.recover, lab, "w-3", delay=20)
     lab.run(200, scope="workers", windows=CLOSED_WINDOW)
     lab.advance(700)
     assert (lab.permitted, lab.removed) == (["w-3"], [])
@@ -198,7 +199,7 @@ def test_permit_for_a_broken_worker_allows_no_removal_once_that_worker_has_recov
 def test_no_machine_is_removed_if_a_broken_worker_recovers_just_before_its_permit_is_granted():
     lab = racing("w")
     lab.break_node("w-3")
-    lab.before_first_grant(lambda: faults.recover(lab, "w-3"))
+    lab.before_first_grant(lambda: extra_faults.recover(lab, "w-3"))
     lab.run(200, scope="workers", windows=CLOSED_WINDOW)
     lab.advance(700)
     assert (len(lab.grants), lab.removed) == (1, [])
@@ -216,7 +217,7 @@ def test_short_outage_while_a_permit_is_unused_does_not_stall_the_rollout():
     lab = racing("w", workers={"w": 2})
     lab.stall("w")
     lab.on_grant(faults.not_ready, lab, "w-2", delay=20)
-    lab.on_grant(faults.recover, lab, "w-2", delay=35)
+    lab.on_grant(extra_faults.recover, lab, "w-2", delay=35)
     lab.on_grant(setattr, lab, "nudges", True, delay=35)
     lab.run(scope="workers").succeeded()
     assert lab.removed == ["w-1", "w-2"]

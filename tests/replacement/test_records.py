@@ -4,10 +4,11 @@ health checks are stable.
 
 import pytest
 
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from guards.simulator.timing import NEVER
 from tests.gate.harness import LEASE
 from tests.replacement.lab import IN_PLACE, LONG_SOAK, SOAK, SOAKING, STABLE, Lab, in_place
+from tests.support import extra_faults, permit_edits
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 KEYS = {"cp": "control-plane", "w": "workers/w"}
@@ -67,7 +68,7 @@ def test_replacement_record_survives_stopped_or_deleted_run(pool, ending):
         lab.stop_run()
     else:
         lab.drop_workflow(first.name)
-        faults.drop_lease(lab, LEASE)
+        extra_faults.drop_lease(lab, LEASE)
     assert lab.only_record["cause"] == "permit"
     lab.advance(60)
     lab.run(600, until=second_permit(lab), acknowledge="true", **SOAKING)
@@ -115,7 +116,7 @@ def test_replacement_stays_unfinished_after_the_soak_until_the_health_check_is_s
 def test_soak_time_restarts_if_the_new_machine_fails_during_it(pool):
     lab, name = Lab(pool), f"{pool}-4"
     lab.on_ready(name, faults.not_ready, lab, name, delay=100)
-    lab.on_ready(name, faults.recover, lab, name, delay=130)
+    lab.on_ready(name, extra_faults.recover, lab, name, delay=130)
     lab.run(900, until=second_permit(lab), **SOAKING)
     assert lab.grants[1].at >= lab.available_at(name) + SOAK
 
@@ -174,7 +175,7 @@ def test_existing_replacement_record_is_reused_if_the_new_machine_is_deleted_and
     lab.plan(f"{pool}-4", ready=ready)
     lab.on_removal(f"{pool}-1", lab.after, 90, faults.delete, lab, f"{pool}-4")
     for moment in (lambda: lab.machine(f"{pool}-4"), lambda: lab.is_ready(f"{pool}-5")):
-        lab.once(moment, lambda: seen.append(permits.status(lab)["replacements"]))
+        lab.once(moment, lambda: seen.append(permit_edits.status(lab)["replacements"]))
     lab.run(900, until=second_permit(lab), **SOAKING)
     (before,), (after,) = (each.values() for each in seen)
     assert (seen[0].keys(), before["openedAt"]) == (seen[1].keys(), after["openedAt"])

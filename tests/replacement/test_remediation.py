@@ -4,10 +4,10 @@ needs no permit.
 
 import pytest
 
-from guards.simulator import faults
 from guards.simulator.fault import hang_at_birth
 from tests.gate.harness import NEW
 from tests.replacement.lab import LONG_SOAK, Lab
+from tests.support import extra_faults
 
 REMEDIATING = {
     "maxRemediations": "2", "stuckAfter": "2m", "controlPlaneTimeout": "30m", "workersTimeout": "30m",
@@ -47,7 +47,7 @@ def served_then_failed() -> Lab:
     lab = Lab("w", remediator=True)
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
-    faults.break_down(lab, "w-4")
+    extra_faults.break_down(lab, "w-4")
     return lab
 
 

@@ -7,6 +7,7 @@ import pytest
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAK, SOAKING, Lab, canary
+from tests.support import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
@@ -38,7 +39,7 @@ def test_not_ready_worker_is_replaced_out_of_order_once_repair_after_elapses():
 def test_machine_that_recovers_before_the_repair_timeout_is_not_replaced_ahead_of_the_others():
     lab = Lab("w")
     faults.not_ready(lab, "w-3")
-    lab.after(REPAIR - 20, faults.recover, lab, "w-3")
+    lab.after(REPAIR - 20, extra_faults.recover, lab, "w-3")
     lab.run(250, until=lambda: lab.grants)
     assert lab.permitted == ["w-1"]
 
@@ -48,9 +49,9 @@ def test_newly_not_ready_machine_does_not_count_as_broken_even_if_it_had_an_earl
     lab = Lab("w")
     if earlier == "outage":
         lab.break_node("w-3")
-        faults.recover(lab, "w-3")
+        extra_faults.recover(lab, "w-3")
     else:
-        faults.pressure(lab, "w-3")
+        extra_faults.pressure(lab, "w-3")
         lab.advance(2 * REPAIR)
     faults.not_ready(lab, "w-3")
     lab.advance(30)
@@ -154,7 +155,7 @@ def test_broken_machine_cannot_skip_the_window_or_approval_while_another_replace
     assert lab.permitted == ["w-1"]
 
 
-@pytest.mark.parametrize(("fault", "permitted"), [(faults.not_ready, ["cp-1"]), (faults.pressure, [])])
+@pytest.mark.parametrize(("fault", "permitted"), [(faults.not_ready, ["cp-1"]), (extra_faults.pressure, [])])
 def test_broken_control_plane_machine_gets_a_permit_despite_an_unfinished_worker_replacement(fault, permitted):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
@@ -166,7 +167,7 @@ def test_broken_control_plane_machine_gets_a_permit_despite_an_unfinished_worker
     assert lab.permitted == ["w-1", *permitted]
 
 
-@pytest.mark.parametrize("fault", [faults.not_ready, faults.pressure, etcd_faults.stop_etcd])
+@pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure, etcd_faults.stop_etcd])
 def test_broken_control_plane_machine_gets_no_permit_while_another_control_plane_machine_is_unhealthy(fault):
     lab = Lab("cp", control_planes=5)
     fault(lab, "cp-3")
@@ -179,7 +180,7 @@ def test_permit_to_remove_a_broken_machine_is_revoked_when_its_node_recovers():
     lab = Lab("cp")
     lab.stall("cp")
     lab.break_node("cp-1")
-    lab.on_grant(faults.recover, lab, "cp-1", delay=10)
+    lab.on_grant(extra_faults.recover, lab, "cp-1", delay=10)
     lab.run(100, windows=CLOSED_WINDOW)
     assert (lab.permitted, lab.unrevoked) == (["cp-1"], [])
     assert lab.grants[0].ended < lab.grants[0].at + 15

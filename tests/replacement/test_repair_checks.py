@@ -7,6 +7,7 @@ import pytest
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from tests.replacement.lab import REPAIR, STABLE, Lab
+from tests.support import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 FAILURE = 150
@@ -73,7 +74,7 @@ def test_broken_machine_is_not_replaced_if_a_health_check_has_been_failing_since
     lab.check(lambda: lab.seconds >= FAILURE + 20, name="freeze")
     lab.check(lambda: lab.seconds < 50, skip_for_repair=True)
     lab.at(45, lambda: faults.not_ready(lab, "w-1"))
-    lab.at(80, lambda: faults.recover(lab, "w-1"))
+    lab.at(80, lambda: extra_faults.recover(lab, "w-1"))
     lab.at(FAILURE, lambda: faults.not_ready(lab, "w-1"))
     assert_held_and_paged(lab, "w-1")
 
@@ -102,7 +103,7 @@ def test_health_check_that_began_failing_long_before_a_machine_broke_blocks_repl
 @pytest.mark.parametrize(("pool", "other", "budget"), [("cp", "w-2", "1"), ("w", "cp-2", "1"), ("w", "x-1", "2")])
 def test_broken_machine_may_not_skip_a_failing_health_check_if_another_machine_is_unavailable(pool, other, budget):
     lab = failing_machine(pool)
-    lab.at(FAILURE + 60, lambda: faults.pressure(lab, other))
+    lab.at(FAILURE + 60, lambda: extra_faults.pressure(lab, other))
     lab.run(FAILURE + REPAIR + 70, maxConcurrentUnavailable=budget)
     assert (lab.grants, bool(lab.urgent)) == ([], True)
 

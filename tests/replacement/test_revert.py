@@ -9,6 +9,7 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from guards.simulator.timing import NEVER
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, IN_PLACE, LONG_SOAK, REPAIR, Lab, in_place
+from tests.support import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
@@ -95,7 +96,7 @@ def test_new_machine_that_was_never_ready_is_not_removed_while_another_etcd_memb
 def test_permit_to_remove_a_new_machine_that_was_never_ready_is_revoked_when_it_becomes_ready():
     lab = stuck("cp")
     lab.stall("cp")
-    lab.once(lambda: len(lab.grants) > 1, lambda: lab.after(10, faults.recover, lab, "cp-4"))
+    lab.once(lambda: len(lab.grants) > 1, lambda: lab.after(10, extra_faults.recover, lab, "cp-4"))
     revert_and_run(lab, "cp")
     assert (lab.permitted, lab.unrevoked) == (["cp-1", "cp-4"], [])
     assert lab.grants[1].ended < lab.grants[1].at + 15
@@ -142,7 +143,7 @@ def test_failing_health_check_protects_a_new_machine_that_was_ready_only_during_
     """
     lab = bad_commit("w")
     lab.at(100, lambda: faults.cut_workload(lab))
-    lab.at(110, lambda: faults.recover(lab, "w-4"))
+    lab.at(110, lambda: extra_faults.recover(lab, "w-4"))
     lab.at(280, lambda: faults.not_ready(lab, "w-4"))
     lab.at(290, lambda: faults.restore_workload(lab))
     lab.run(320, workersTimeout="20m")
@@ -158,7 +159,7 @@ def test_failing_health_check_blocks_removing_a_new_machine_whose_node_has_been_
     """
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
-    lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: faults.pressure(lab, name))
+    lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: extra_faults.pressure(lab, name))
     lab.run(120)
     lab.stop_run()
     assert (lab.machine(name).serving, lab.is_ready(name)) == (True, False)

@@ -6,13 +6,14 @@ import pytest
 
 from guards.simulator import faults
 from tests.replacement.lab import APPROVAL, HOUR, LONG_SOAK, Lab
+from tests.support import extra_faults
 
 
 def blip(lab: Lab, start: float, *names: str) -> float:
     """Make the Nodes NotReady for 45 s and return the time of their recovery."""
     for name in names:
         lab.at(start, lambda name=name: faults.not_ready(lab, name))
-        lab.at(start + 45, lambda name=name: faults.recover(lab, name))
+        lab.at(start + 45, lambda name=name: extra_faults.recover(lab, name))
     return start + 45
 
 

@@ -2,10 +2,11 @@
 
 import pytest
 
-from guards.simulator import faults, strict
+from guards.simulator import faults
 from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
 from tests.replacement.lab import HOUR, REPAIR, SOAK, SOAKING, Lab
 from tests.replacement.test_way_out import SETTINGS, lose_host
+from tests.support import strict
 
 pytestmark = pytest.mark.thorough
 

@@ -9,6 +9,7 @@ from guards.simulator.deployments import sets_of
 from guards.simulator.timing import NEVER
 from tests.gate.harness import NEW
 from tests.replacement.lab import LONG_SOAK, REPAIR, SOAKING, Lab
+from tests.support import extra_faults
 
 TOO_NEW = "v1.36.0"
 
@@ -35,14 +36,16 @@ def worker_permits(lab: Lab) -> list[str]:
 
 
 @pytest.mark.parametrize("obstacle", OBSTACLES)
-@pytest.mark.parametrize("fault", [None, faults.pressure, faults.not_ready], ids=["healthy", "pressure", "broken"])
+@pytest.mark.parametrize(
+    "fault", [None, extra_faults.pressure, faults.not_ready], ids=["healthy", "pressure", "broken"]
+)
 def test_worker_gets_no_permit_if_its_replacement_cannot_be_created(fault, obstacle):
     lab = Lab("w")
     OBSTACLES[obstacle](lab)
     if fault:
         fault(lab, "w-3")
     lab.advance(2 * REPAIR)
-    lab.run(70, budgetScope="cluster" if fault is faults.pressure else "scope")
+    lab.run(70, budgetScope="cluster" if fault is extra_faults.pressure else "scope")
     assert worker_permits(lab) == []
 
 
@@ -87,7 +90,7 @@ def test_short_worker_outage_causes_no_deadlock_while_control_plane_and_workers_
     for pool in ("w", "cp"):
         lab.change(pool, version=NEW)
     lab.after(10, faults.not_ready, lab, "w-2")
-    lab.after(130, faults.recover, lab, "w-2")
+    lab.after(130, extra_faults.recover, lab, "w-2")
     lab.run(repairAfter=None).succeeded()
     assert (lab.removed, lab.urgent) == (["cp-1", "cp-2", "cp-3", "w-1", "w-2"], [])
 

@@ -7,10 +7,11 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions, timelines
 from guards.kube.argo.nodes import pods_of, read_steps
 from guards.shared.naming import triggered_workflow
-from guards.simulator import faults, permits
+from guards.simulator import faults
 from tests.gate.harness import LEASE
 from tests.gate.watched import WatchedRun
 from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab
+from tests.support import permit_edits
 
 WINDOW = {"windows": CLOSED_WINDOW}
 SOON = {"windows": "mon 00:20 6h"}
@@ -318,4 +319,4 @@ def test_waiting_run_renews_its_lease_and_otherwise_makes_at_most_12_requests_a_
     print(f"per minute: {requests - renewed} requests, {renewed} renewals")
     assert (requests - renewed <= 12, renewed <= 4.1) == (True, True)
     assert lab.find("Lease", LEASE).body["spec"]["renewTime"][:16] == f"{lab.now():%FT%R}"
-    assert "is held" in permits.status(lab)["message"]
+    assert "is held" in permit_edits.status(lab)["message"]

@@ -5,6 +5,7 @@ import pytest
 from guards.simulator import faults
 from tests.gate.harness import NEW
 from tests.replacement.lab import IN_PLACE, PATIENT, Lab, canary, in_place
+from tests.support import extra_faults
 
 pytestmark = pytest.mark.thorough
 
@@ -22,7 +23,7 @@ def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_
     settings = {"pollInterval": "2m", "budgetScope": budget_scope} | (SETTINGS if guard == "soak" else {})
     if guard == "check":
         lab.check()
-    lab.on_ready("w-3", faults.pressure, lab, "w-3", delay=3)
+    lab.on_ready("w-3", extra_faults.pressure, lab, "w-3", delay=3)
     failed = lab.run(**settings)
     for text in (failed.logged("deadlock"), failed.sentence):
         assert "revert or correct the last change to MachineDeployment w" in text
@@ -37,7 +38,7 @@ def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_
 def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budget_of_two(approval):
     lab, settings = Lab("w"), canary(soak="200s") | {"pollInterval": "2m", "maxConcurrentUnavailable": "2"}
     for name in ("w-4", "w-5"):
-        lab.on_ready(name, faults.pressure, lab, name, delay=120)
+        lab.on_ready(name, extra_faults.pressure, lab, name, delay=120)
     assert lab.run(**settings).exit == 4
     lab.revert("w")
     lab.advance(30)
@@ -48,7 +49,7 @@ def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budge
 
 def test_run_asks_for_the_control_planes_approval_although_a_failed_worker_waits_for_it_too():
     lab, settings = Lab("w"), {"pollInterval": "2m", "maxConcurrentUnavailable": "2"}
-    lab.on_ready("w-4", faults.pressure, lab, "w-4", delay=3)
+    lab.on_ready("w-4", extra_faults.pressure, lab, "w-4", delay=3)
     assert lab.run(**settings).exit == 4
     lab.revert("w")
     lab.commit("cp")
@@ -61,7 +62,7 @@ def test_run_asks_for_the_control_planes_approval_although_a_failed_worker_waits
 
 def test_finished_control_plane_step_leaves_the_approval_of_a_worker_repair_to_the_next_step():
     lab = Lab("w")
-    faults.pressure(lab, "w-1")
+    extra_faults.pressure(lab, "w-1")
     lab.advance(60)
     run = lab.run(**canary(beforeWorkers=True))
     assert run.suspension
@@ -123,7 +124,7 @@ def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
 def test_revoked_permit_does_not_delay_the_report_of_a_control_plane_machine_that_holds_the_workers():
     lab = Lab("w")
     lab.stall("w")
-    lab.once(lambda: lab.grants, lambda: faults.pressure(lab, "cp-3"))
+    lab.once(lambda: lab.grants, lambda: extra_faults.pressure(lab, "cp-3"))
     assert "repair cp-3" in lab.run(150).logged("deadlock")
 
 

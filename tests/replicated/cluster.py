@@ -13,12 +13,13 @@ from guards.exits import RETRIED
 from guards.parameters import ASKED
 from guards.shared.check_specs import encode
 from guards.shared.naming import run_metadata
-from guards.simulator import LAB, Simulation, strict
+from guards.simulator import LAB, Simulation
 from guards.simulator.records import Pool, Template
 from tests.gate.harness import Abandoned
 from tests.gate.kubelets import Connected
 from tests.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
 from tests.replicated.scenario import Scenario
+from tests.support import strict
 
 SLOW = replace(LAB, provision=(30, 60), boot=(20, 40), ready=(10, 40), drain=(5, 40), shutdown=(10, 30))
 POD_START = 5

@@ -13,6 +13,7 @@ from tests.replicated.recorder import Recorder
 from tests.replicated.repository import Repository, flaw_of
 from tests.replicated.scenario import Disturbance
 from tests.replicated.terminal import Terminal
+from tests.support import extra_faults
 
 CLUSTER = "--cluster homelab"
 
@@ -109,8 +110,10 @@ class Disturber:
 
     def pressure(self, random: Random) -> str | None:
         if machine := self._machine(random):
-            faults.pressure(self.cluster, machine.name, True)
-            return self._impair(machine, random.uniform(20, 500), "pressure", lambda *at: faults.pressure(*at, False))
+            extra_faults.pressure(self.cluster, machine.name, True)
+            return self._impair(
+                machine, random.uniform(20, 500), "pressure", lambda *at: extra_faults.pressure(*at, False)
+            )
         return None
 
     def reboot(self, random: Random) -> str | None:
@@ -126,13 +129,13 @@ class Disturber:
             fault = random.choice((faults.not_ready, faults.not_ready, faults.power_loss))
             fault(self.cluster, machine.name)
             seconds = self.cluster.scenario.settings.repair_after + random.uniform(60, 200)
-            return self._impair(machine, seconds, fault.__name__, faults.recover)
+            return self._impair(machine, seconds, fault.__name__, extra_faults.recover)
         return None
 
     def blip(self, random: Random) -> str | None:
         if machine := self._machine(random):
             faults.not_ready(self.cluster, machine.name)
-            return self._impair(machine, random.uniform(3, 25), "kubelet restart", faults.recover)
+            return self._impair(machine, random.uniform(3, 25), "kubelet restart", extra_faults.recover)
         return None
 
     def dead_machine(self, random: Random) -> str | None:

@@ -20,6 +20,7 @@ from tests.replicated.recorder import Recorder
 from tests.replicated.repository import Repository
 from tests.replicated.terminal import Terminal
 from tests.replicated.typist import Typist
+from tests.support import extra_faults
 
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
@@ -242,7 +243,7 @@ class Operator:
             return False
         if machine.server:
             self._recorder.faulted.discard(machine.name)
-            faults.recover(cluster, machine.name)
+            extra_faults.recover(cluster, machine.name)
             cluster.poke(machine.pool)
             return self._did(f"repairs {machine.name}")
         if endangers_quorum:

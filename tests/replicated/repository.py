@@ -7,6 +7,7 @@ from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.replicated.cluster import SlowCluster
 from tests.replicated.scenario import BAD_SPECS, LONG_SOAK
+from tests.support import extra_faults
 
 
 def flaw_of(template: Template) -> str:
@@ -60,7 +61,7 @@ def apply_spec(cluster: SlowCluster, machine: MachineRecord, changed) -> None:
 
     def fail() -> None:
         if machine.deleted is None and machine.template == template:
-            (faults.pressure if flaw == "degraded" else faults.power_loss)(cluster, name)
+            (extra_faults.pressure if flaw == "degraded" else faults.power_loss)(cluster, name)
             changed()
 
     if flaw in ("degraded", "dies-late"):

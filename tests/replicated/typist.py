@@ -3,12 +3,12 @@
 import re
 from dataclasses import replace
 
-from guards.simulator import permits
 from guards.simulator.records import MachineRecord
 from tests.replicated.advice import Printed, Rank, commands_in
 from tests.replicated.model.facts import Action
 from tests.replicated.recorder import Recorder
 from tests.replicated.terminal import Terminal
+from tests.support import permit_edits
 
 
 class Typist:
@@ -70,7 +70,7 @@ class Typist:
         return (machine.name,) if machine and machine.name in machines else ()
 
     def _records(self) -> dict[str, dict]:
-        return permits.status(self._cluster).get("replacements") or {}
+        return permit_edits.status(self._cluster).get("replacements") or {}
 
 
 def _discarded(before: dict[str, dict], after: dict[str, dict]) -> dict[str, tuple]:

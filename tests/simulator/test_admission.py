@@ -8,8 +8,9 @@ import pytest
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Forbidden, Invalid
 from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING, GATE_LIVE
-from guards.simulator import LAB, Simulation, faults, permits
+from guards.simulator import LAB, Simulation, faults
 from guards.simulator.deployments import sets_of
+from tests.support import permit_edits
 
 
 @pytest.fixture
@@ -29,7 +30,7 @@ def removed(world, after=700):
 def permit_worker(world, **changes):
     old = sets_of(world, world.pool("w"))[0]
     entry = {"kind": "MachineSet", "name": old.name, "uid": old.uid, "generation": old.generation, "floor": 2}
-    permits.patch(world, permits=[entry | changes])
+    permit_edits.patch(world, permits=[entry | changes])
 
 
 def test_machine_deployments_observed_generation_lags_while_the_admission_policy_blocks_its_rollout(world):
@@ -53,7 +54,7 @@ def test_only_a_valid_worker_permit_lets_a_machine_set_remove_one_machine(world,
     ("target", "count"), [("Machine/cp-1", 1), ("Machine/cp-2", 0), ("MachineDeployment/w", 3), ("Cluster/homelab", 6)]
 )
 def test_gate_override_allows_removals_only_for_the_machine_pool_or_cluster_that_it_names(world, target, count):
-    permits.override(world, target)
+    permit_edits.override(world, target)
     assert len(removed(world)) == count
 
 
@@ -69,9 +70,9 @@ def test_controller_in_back_off_does_not_use_a_new_permit_until_a_watch_event_or
 
 def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(world):
     world.admission.lag = 30
-    permits.patch(world, permits=[{"kind": "Machine", "name": "cp-1", "uid": world.machine("cp-1").uid}])
+    permit_edits.patch(world, permits=[{"kind": "Machine", "name": "cp-1", "uid": world.machine("cp-1").uid}])
     assert removed(world, 20) == []
-    permits.patch(world, permits=[])
+    permit_edits.patch(world, permits=[])
     assert removed(world) == ["cp-1"]
 
 
@@ -102,10 +103,10 @@ def test_scale_down_during_a_rollout_removes_no_worker_until_the_permit_allows_t
 def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_permit(world):
     machine = world.machine("cp-1")
     machine.delete_fails = True
-    permits.override(world, "Machine/cp-1")
+    permit_edits.override(world, "Machine/cp-1")
     assert removed(world, 60) == []
     assert (machine.annotations[ETCD_LEAVING], machine.ready(), world.etcd.member_of(machine)) == ("true", True, None)
-    permits.patch(world, overrides={})
+    permit_edits.patch(world, overrides={})
     machine.delete_fails = False
     assert removed(world) == ["cp-1"]
 
@@ -124,4 +125,4 @@ def test_simulated_api_server_rejects_invalid_writes_to_the_rollout_permit(world
         world.update_status(ROLLOUT_PERMIT, "default", probe, dry_run=True)
     world.admission.bound = False
     world.update_status(ROLLOUT_PERMIT, "default", probe, dry_run=True)
-    assert permits.status(world) == {"run": "a"}
+    assert permit_edits.status(world) == {"run": "a"}

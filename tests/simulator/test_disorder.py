@@ -7,9 +7,10 @@ import pytest
 
 from guards.core.evidence import Answer
 from guards.kube.access import MACHINE
-from guards.simulator import LAB, SimulatedTalos, Simulation, clocks, etcd_faults, faults, gaps, lags
+from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from tests.simulator.conftest import NAMESPACE, machines, ready, run_until_rolled
 from tests.simulator.machines import answer, delete, target
+from tests.support import clocks, extra_faults, gaps, lags
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 FIRST = f"{WORKERS}-1"
@@ -89,7 +90,7 @@ def test_dead_etcd_voter_counts_toward_quorum_size(simulation: Simulation) -> No
 
 
 def test_etcd_member_name_can_differ_from_machine_name(simulation: Simulation) -> None:
-    etcd_faults.rename_member(simulation, f"{CP}-1", "somebody")
+    extra_faults.rename_member(simulation, f"{CP}-1", "somebody")
     assert simulation.etcd.voters[0].name == "somebody"
 
 

@@ -10,6 +10,7 @@ from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, fault
 from guards.simulator.timing import NEVER
 from tests.simulator.conftest import NAMESPACE, Recording, run_until_rolled
 from tests.simulator.machines import delete, reboot, target, view
+from tests.support import extra_faults
 
 CP = "homelab-cp"
 
@@ -74,13 +75,13 @@ def test_injected_etcd_faults_appear_in_the_status_that_members_report() -> None
     assert [seen(simulation, talos, n).alarms for n in (1, 2)] == [
         (f"NOSPACE of member {members_id(simulation, 1):x}",)
     ] * 2
-    etcd_faults.report_errors(simulation, f"{CP}-1", "corrupt")
+    extra_faults.report_errors(simulation, f"{CP}-1", "corrupt")
     assert (seen(simulation, talos, 1).errors, seen(simulation, talos, 2).errors) == (("corrupt",), ())
     etcd_faults.leaderless(simulation, f"{CP}-1")
     assert seen(simulation, talos, 1).leader == 0 != seen(simulation, talos, 2).leader
     etcd_faults.differ(simulation, f"{CP}-1", unlisted=f"{CP}-3")
     assert (len(seen(simulation, talos, 1).members), len(seen(simulation, talos, 2).members)) == (2, 3)
-    etcd_faults.unstart(simulation, f"{CP}-3")
+    extra_faults.unstart(simulation, f"{CP}-3")
     assert (members_id(simulation, 3), "") in [(m.id, m.hostname) for m in seen(simulation, talos, 2).members]
     assert not simulation.etcd_quorum_lost
 
@@ -121,7 +122,7 @@ def test_quorum_survives_only_the_loss_of_a_minority_of_voters(voters: int, spar
 def test_quorum_loss_stays_recorded_after_recovery() -> None:
     simulation, _ = lab()
     simulation.at(10, lambda: [faults.power_loss(simulation, f"{CP}-{n}") for n in (1, 2)])
-    simulation.at(20, lambda: [faults.recover(simulation, f"{CP}-{n}") for n in (1, 2)])
+    simulation.at(20, lambda: [extra_faults.recover(simulation, f"{CP}-{n}") for n in (1, 2)])
     simulation.advance(9)
     assert not simulation.etcd_quorum_lost
     simulation.advance(60)
@@ -215,7 +216,7 @@ def test_learner_is_promoted_only_while_etcd_has_quorum() -> None:
     faults.power_loss(simulation, f"{CP}-2")
     simulation.advance(100)
     assert names(simulation) == ["2", "3", "4L"]
-    faults.recover(simulation, f"{CP}-2")
+    extra_faults.recover(simulation, f"{CP}-2")
     simulation.advance(15, lambda: "4" in names(simulation))
     assert names(simulation) == ["2", "3", "4"], "tried again"
 
@@ -315,7 +316,7 @@ def test_etcd_does_not_let_a_healthy_member_leave_while_one_of_three_members_is_
 
 def test_provider_does_not_remove_an_etcd_member_that_has_no_name_because_it_has_not_started_yet() -> None:
     simulation, _ = lab()
-    etcd_faults.unstart(simulation, f"{CP}-2")
+    extra_faults.unstart(simulation, f"{CP}-2")
     simulation.look_again()
     simulation.advance(60)
     assert names(simulation) == ["1", "2", "3"]

@@ -12,6 +12,7 @@ from guards.simulator.timing import NEVER
 from guards.talos.ports import NotConnected, Refused, Unproven
 from tests.simulator.conftest import NAMESPACE, machines, ready
 from tests.simulator.machines import answer, delete, itself, reboot, target
+from tests.support import extra_faults
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 OLD, NEW = f"{WORKERS}-1", f"{WORKERS}-4"
@@ -74,7 +75,7 @@ def test_rebooted_machine_is_unreachable_then_returns_with_new_boot_id(
 def test_quick_reboot_changes_the_boot_id_but_no_machine_condition(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
-    faults.break_down(simulation, OLD)
+    extra_faults.break_down(simulation, OLD)
     seen = []
     for _ in range(2):
         reboot(simulation, talos, OLD)
@@ -87,7 +88,7 @@ def test_quick_reboot_changes_the_boot_id_but_no_machine_condition(
 def test_hung_machine_still_answers_talos_queries_and_recovers_after_a_reboot(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
-    faults.hang(simulation, OLD)
+    extra_faults.hang(simulation, OLD)
     simulation.advance(600)
     assert ready(machines(simulation, WORKERS)[0]) == "False"
     assert seen(simulation, talos, OLD).stage == "running"
@@ -113,14 +114,14 @@ def test_machine_that_hangs_during_boot_does_not_recover_by_itself(simulation: S
     simulation.plan(NEW, ready=100)
     simulation.change(WORKERS, config=f"{WORKERS}-2")
     simulation.advance(60)
-    faults.hang(simulation, NEW)
+    extra_faults.hang(simulation, NEW)
     simulation.advance(200)
     assert machine(simulation, NEW).node is not None
     assert not machine(simulation, NEW).serving
 
 
 def test_hang_can_be_injected_before_the_machine_exists(simulation: Simulation, talos: SimulatedTalos) -> None:
-    faults.hang(simulation, NEW)
+    extra_faults.hang(simulation, NEW)
     roll_until_new(simulation)
     reboot(simulation, talos, NEW)
     simulation.advance(60)
@@ -131,7 +132,7 @@ def test_hang_can_be_injected_before_the_machine_exists(simulation: Simulation, 
 def test_broken_machine_is_fixed_by_replacement_but_not_by_reboot(
     simulation: Simulation, talos: SimulatedTalos, plan: dict[str, float]
 ) -> None:
-    faults.break_down(simulation, NEW)
+    extra_faults.break_down(simulation, NEW)
     simulation.plan(NEW, **plan)
     roll_until_new(simulation)
     before = seen(simulation, talos, NEW)
@@ -165,7 +166,7 @@ def test_power_loss_during_reboot_keeps_machine_down_until_recovery(
     simulation.advance(600)
     assert not machine(simulation, OLD).serving
     before = machine(simulation, OLD).booted_at
-    faults.recover(simulation, OLD)
+    extra_faults.recover(simulation, OLD)
     assert machine(simulation, OLD).serving
     assert machine(simulation, OLD).booted_at != before
 

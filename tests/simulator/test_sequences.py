@@ -6,6 +6,7 @@ from guards.kube.access import MACHINE_SET, TALOS_CONTROL_PLANE
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.timing import NEVER
 from tests.simulator.conftest import NAMESPACE, Recording, machines, run_until_rolled
+from tests.support import extra_faults
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 SLOT = [(1, 0, 3), (1, 1, 3), (0, 0, 2), (0, 1, 3), (0, 0, 3)]
@@ -117,7 +118,7 @@ def test_oldest_control_plane_machine_is_deleted_first_and_only_when_etcd_is_hea
     simulation.change(CP, config="2")
     simulation.advance(600)
     assert [m["metadata"]["name"] for m in machines(simulation, CP)] == [f"{CP}-1", f"{CP}-2", f"{CP}-3"]
-    faults.recover(simulation, f"{CP}-2")
+    extra_faults.recover(simulation, f"{CP}-2")
     simulation.advance(600, lambda: any(m.deleted for m in simulation.machines()))
     assert [m.name for m in simulation.machines() if m.deleted] == [f"{CP}-1"]
 

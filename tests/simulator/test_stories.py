@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from guards.shared.rules import OBJECTIONS, QUORUM, RULES
-from guards.simulator.catalogue import FAULTS, NOT_PLAYED
+from guards.simulator.catalogue import FAULTS
 from tests.simulator.played import story
+from tests.support.rehearsals import NOT_PLAYED
 from workflows.rehearse.brief import WIDTH, text
 from workflows.rehearse.own import BY_RULE
 from workflows.rehearse.show import timeline

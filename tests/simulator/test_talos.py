@@ -11,6 +11,7 @@ from guards.simulator.timing import NEVER
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, TalosMachines
 from tests.simulator.conftest import NAMESPACE
 from tests.simulator.machines import answer, reboot, target
+from tests.support import extra_faults
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 ALL = [*(f"{CP}-{n}" for n in (1, 2, 3)), *(f"{WORKERS}-{n}" for n in (1, 2, 3))]
@@ -148,7 +149,7 @@ def test_talos_query_uses_the_first_machine_address_that_responds(
 def test_query_to_a_machines_virtual_ip_can_be_answered_by_a_different_machine(
     simulation: Simulation, talos: SimulatedTalos
 ) -> None:
-    faults.virtual_address(simulation, "10.90.0.1", listed_by=f"{CP}-1", answered_by=f"{CP}-2")
+    extra_faults.virtual_address(simulation, "10.90.0.1", listed_by=f"{CP}-1", answered_by=f"{CP}-2")
     asked = target(simulation, f"{CP}-1")
     assert asked.addresses == ("10.90.0.1", "10.90.1.1")
     said = answer(talos, asked)

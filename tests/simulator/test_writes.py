@@ -9,6 +9,7 @@ from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound, Unreachab
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.simulator.conftest import NAMESPACE, machines, run_until_rolled
+from tests.support import extra_faults
 
 WORKERS = "homelab-workers"
 NAME = "capi-rollout-homelab"
@@ -62,7 +63,7 @@ def test_duplicate_create_conflicts_and_recreated_lease_gets_new_uid(simulation:
     with pytest.raises(Conflict, match="already exists"):
         simulation.create(LEASE, NAMESPACE, lease("other"))
     assert simulation.get(LEASE, NAMESPACE, NAME) == first
-    faults.drop_lease(simulation, NAME)
+    extra_faults.drop_lease(simulation, NAME)
     with pytest.raises(NotFound):
         simulation.get(LEASE, NAMESPACE, NAME)
     assert simulation.create(LEASE, NAMESPACE, lease())["metadata"]["uid"] != first["metadata"]["uid"]

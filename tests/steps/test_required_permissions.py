@@ -14,13 +14,14 @@ from guards.kube.errors import Malformed
 from guards.kube.ports import Object
 from guards.output.journal import Journal
 from guards.parameters import Scope
-from guards.simulator import faults, lags
+from guards.simulator import faults
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
 from tests.core.builders import NOON
 from tests.messages import says
 from tests.remediation.bench import RUN, UID, Bench, nodes
 from tests.steps.test_steps import Run
+from tests.support import lags
 
 
 @pytest.mark.parametrize(

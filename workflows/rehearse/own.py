@@ -10,8 +10,7 @@ from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import COMMUNITY, SIDEROLABS
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
-from workflows.rehearse.play import Play, acts, flags, perform, run_parameters, scenario_play
-from workflows.rehearse.rehearsal import Rehearsal
+from workflows.rehearse.play import Play, acts, flags, run_parameters, scenario_play
 from workflows.yamls.hints import did_you_mean
 
 EXAMPLE = Blueprint(
@@ -48,15 +47,6 @@ def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fau
         near = did_you_mean(name, (*others, *FAULTS, *BY_RULE))
         raise ValueError(f"unknown {what} {name!r}{near}")
     return fault
-
-
-def example(name: str, seed: int = 0, api: str = "v1beta2", given: Mapping[str, str] | None = None) -> Rehearsal:
-    """Simulate a rollout of the example cluster. Raises ValueError.
-
-    `name` is a scenario, a fault, or the ID of the rule that a fault triggers. With a fault, only the affected pool
-    rolls out.
-    """
-    return perform(example_play(name, Settings(given or {}, seed, api)))
 
 
 def example_play(name: str, settings: Settings) -> Play:

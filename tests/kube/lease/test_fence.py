@@ -13,6 +13,7 @@ from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.messages import says
 from tests.remediation.bench import LEASE_NAME, RUN, UID, Bench
 from tests.remediation.leases import OTHER, put_bare_lease, put_lease, stored
+from tests.support import extra_faults
 
 ME = f"{RUN_NAMESPACE}/{RUN}/{UID}"
 
@@ -211,7 +212,7 @@ def test_lease_loss_reports_whether_released_taken_or_deleted(
 ) -> None:
     mine = holding(bench)
     if change is None:
-        faults.drop_lease(world, LEASE_NAME)
+        extra_faults.drop_lease(world, LEASE_NAME)
     else:
         faults.edit_lease(world, LEASE_NAME, **change)
     with pytest.raises(Lost, match=f"Lease {LEASE_NAME} {told}"):
@@ -224,7 +225,7 @@ def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None
     remediation records.
     """
     mine = holding(bench)
-    faults.drop_lease(world, LEASE_NAME)
+    extra_faults.drop_lease(world, LEASE_NAME)
     with pytest.raises(Lost):
         mine.confirm()
     assert mine.acquire(first_pod=True) == mine.lost is not None

@@ -14,6 +14,7 @@ from guards.simulator.simulation import Simulation
 from tests.driver import Killed
 from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
 from tests.remediation.leases import OTHER, held_by_another
+from tests.support import extra_faults
 
 NAME = f"{WORKERS}-4"
 
@@ -82,7 +83,7 @@ def test_remediations_by_the_previous_lease_holder_count_against_the_new_runs_re
 LOSSES: dict[str, Callable[[Simulation], None]] = {
     "stolen": stolen,
     "stolen-and-given-back": lambda world: (stolen(world), other_ends(world))[1],
-    "deleted": lambda world: faults.drop_lease(world, LEASE_NAME),
+    "deleted": lambda world: extra_faults.drop_lease(world, LEASE_NAME),
 }
 
 
@@ -109,7 +110,7 @@ def test_losing_lease_stops_all_remediation(loss: str, restart: bool) -> None:
 def test_restarted_pod_does_not_recreate_the_runs_lease_after_it_was_deleted() -> None:
     bench = hung()
     world = bench.simulation
-    world.at(15 * MINUTE, lambda: faults.drop_lease(world, LEASE_NAME))
+    world.at(15 * MINUTE, lambda: extra_faults.drop_lease(world, LEASE_NAME))
     killed_at(bench, 16)
     bench.again()
     bench.run()

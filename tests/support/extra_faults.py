@@ -1,0 +1,71 @@
+"""Faults of the simulated cluster that only tests inject, and their repairs."""
+
+from guards.simulator import lifecycle
+from guards.simulator.etcd_faults import member_of
+from guards.simulator.faults import named, named_lease, not_ready, with_its_node
+from guards.simulator.timing import NEVER
+from guards.simulator.world import World
+
+
+def pressure(world: World, name: str, on: bool = True) -> None:
+    """Set or clear DiskPressure on the Node. It stays Ready and keeps serving."""
+    machine, node = with_its_node(world, name)
+    node.pressure = on
+    lifecycle.observe(world, machine)
+
+
+def hang(world: World, name: str) -> None:
+    """Keep the machine NotReady until it is rebooted. The machine need not exist yet."""
+    world.plan(name, ready=NEVER)
+    machine = world.machine(name)
+    if machine is not None and machine.node is not None:
+        not_ready(world, name)
+
+
+def break_down(world: World, name: str) -> None:
+    """Keep the machine NotReady even after a reboot, so that only a replacement helps."""
+    world.broken.add(name)
+    hang(world, name)
+
+
+def recover(world: World, name: str) -> None:
+    """Restore the machine's power and make its Node Ready."""
+    machine, node = with_its_node(world, name)
+    if node.off:
+        machine.booted_at = world.now()
+    node.off, node.status, node.message = False, "True", ""
+    lifecycle.observe(world, machine)
+
+
+def virtual_address(world: World, address: str, listed_by: str, answered_by: str) -> None:
+    """List a virtual address first on the Machine `listed_by`, and let `answered_by` respond at it."""
+    machine = named(world, listed_by)
+    machine.virtual.append(address)
+    world.virtual[address] = answered_by
+    world.touch(machine)
+
+
+def drop_lease(world: World, name: str) -> None:
+    """Delete a Lease, as another client would."""
+    world.remove(named_lease(world, name))
+
+
+def unstart(world: World, name: str) -> None:
+    """Clear the etcd member's name, as if it had been added but never started."""
+    member_of(world, name).name = ""
+
+
+def rename_member(world: World, name: str, other: str) -> None:
+    """Rename the etcd member of machine `name` to `other`, so that the two names no longer match."""
+    member_of(world, name).name = other
+
+
+def report_errors(world: World, name: str, *errors: str) -> None:
+    """Make the etcd member report these errors about itself. Pass none to clear them."""
+    named(world, name).apid.etcd_errors = errors
+
+
+def start_provider(world: World) -> None:
+    """Restart the control-plane provider's pod."""
+    world.provider_down = False
+    world.poke(world.control_plane)
