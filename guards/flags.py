@@ -19,6 +19,7 @@ from guards.exits import Exit
 from guards.parameters import (
     BACKSTOP_KNOBS,
     CONTRACT,
+    ENFORCING_CONTRACT,
     KNOBS,
     ROUND_KNOBS,
     VERDICT_KNOBS,
@@ -203,9 +204,9 @@ def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
 
 def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
     contract = texts.get("contract", CONTRACT)
-    if contract != CONTRACT:
+    if contract not in (CONTRACT, ENFORCING_CONTRACT):
         raise BadInput(
-            f"the WorkflowTemplate uses contract {contract!r}, this image {CONTRACT!r}: "
+            f"the WorkflowTemplate uses contract {contract!r}, this image {ENFORCING_CONTRACT!r}: "
             "bring both to the same release (capi-rollout export, then sync)",
             Exit.CONTRACT,
         )

@@ -26,6 +26,8 @@ from guards.shared.windows import parse_windows
 
 CONTRACT = "1"
 """Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""
+ENFORCING_CONTRACT = "2"
+"""The version that a WorkflowTemplate with rounds asks for, so that an image that cannot run them refuses the run."""
 
 DEFAULT_REMEDIATIONS = "2"
 """The default of `maxRemediations` where remediation is enabled."""

@@ -35,6 +35,8 @@ CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 NOT_TERMINATED, ENDING = "not-terminated", "ending"
 """The name of the entrypoint's last step, and of its template if there are `afterRollout` hooks."""
+HOOKS_ENDED = "hooks-not-terminated"
+"""The name of the step in that template which fails if the run was shut down during those hooks."""
 REFERENCED = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
 

@@ -8,7 +8,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import timelines
 from guards.kube.argo.nodes import nodes_by_id
-from guards.kube.argo.rounds import pools_shown
+from guards.kube.argo.rounds import hook_runs, pools_shown
 from guards.kube.argo.workflow import result_of_run
 from guards.kube.capi.events import announce_end
 from guards.kube.errors import KubeError
@@ -26,14 +26,16 @@ from guards.steps.environment import Environment
 def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     """Revoke all permits, and output the arguments for the `afterRollout` hooks.
 
-    A pool's hooks are left out if this run started no machine replacement in that pool.
+    A pool's hooks are left out if this run started no machine replacement in that pool, and all if they have run.
     """
     cluster, clock = environment.cluster, environment.clock
     result = result_of_run(cluster, clock, parameters)
     failed = revoke_all(cluster, clock, parameters, result.sentence) if parameters.enforce else ""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    pools = pools_shown(nodes_by_id(workflow))
-    names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools else ()
+    nodes = nodes_by_id(workflow)
+    have_run = any(each.phase is Phase.AFTER_ROLLOUT for each in hook_runs(nodes, parameters.workflow_name))
+    pools = pools_shown(nodes)
+    names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not have_run else ()
     outcome = "stopped" if text(workflow, "spec", "shutdown") else "failed" if result.exit else "succeeded"
     values = {
         "cluster": parameters.cluster_name,

@@ -210,3 +210,10 @@ def test_ctrl_c_exits_130_and_leaves_the_run_running(api: FakeApi, folder: Path)
     assert "\ninterrupted; " in said
     assert said.endswith("-m workflows watch\n")
     assert len(api.posts()) == 1
+
+
+@pytest.mark.parametrize(("step", "code"), [("hooks-not-terminated", Exit.DONE), ("own-approval", Exit.BUG)])
+def test_successful_report_of_a_stopped_run_counts_only_if_the_stop_came_during_after_rollout_hooks(step, code) -> None:
+    suspend = {"displayName": step, "type": "Suspend", "phase": "Failed"}
+    stopped = state("Failed", "Stopped with strategy 'Stop'", PREFLIGHT, ROLLED, suspend, node("report", "Succeeded"))
+    assert result_of({"metadata": {"name": NAME}, "status": stopped}).exit is code

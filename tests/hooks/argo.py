@@ -134,7 +134,7 @@ class HookedRun(WatchedRun):
             return super()._at(path, verb)
         self.publish()
         if any(END in phases for phases in self.cluster.hooks.values()):
-            self._after_rollout(path)
+            self.after_rollout(path)
         self.path = f"{path}[2].report"
         result = self._report()
         if self.exit == 0 and result.exit:
@@ -149,7 +149,7 @@ class HookedRun(WatchedRun):
         """
         return retried(lambda: self.step("report"), self.cluster.advance, self.fail_pod, exits=())
 
-    def _after_rollout(self, path: str) -> None:
+    def after_rollout(self, path: str) -> None:
         lab, journal = self.cluster, Outputs()
         flaky, lab.around_write, lab.caller = lab.around_write, lambda body, send: send(), self.parameters
         result = run_step("conclude", Environment(lab, lab, journal), self.parameters)

@@ -131,6 +131,13 @@ def test_before_rollout_hook_runs_again_when_a_run_is_resubmitted_with_argos_mem
     assert [c.values["run"] for c in lab.called(START)] == ["run-1", "run-2"], lab.judge.violations
 
 
+def test_after_rollout_hook_runs_once_although_the_lifecycle_hook_concludes_the_run_again():
+    lab = Hooked("w", workers={"w": 1})
+    run = lab.run()
+    run.after_rollout("run-1.hooks.cut-short")
+    assert len(lab.called(END)) == 1
+
+
 class Orphaning(Hooked):
     """A cluster that simulates `kubectl delete machinedeployment w --cascade=orphan`, whose Machines keep running."""
 

@@ -91,8 +91,8 @@ def test_all_invalid_step_parameters_are_reported_in_one_error() -> None:
 
 
 def test_version_mismatch_between_workflow_template_and_image_exits_78_before_other_validation() -> None:
-    with pytest.raises(BadInput, match="contract '2'") as caught:
-        read_parameters({"contract": "2", "clusterName": "?", "new": "1"})
+    with pytest.raises(BadInput, match="contract '3'") as caught:
+        read_parameters({"contract": "3", "clusterName": "?", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT
 
 
@@ -207,7 +207,7 @@ def test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error(
 
 
 def test_backstop_exits_78_on_a_version_mismatch_between_workflow_template_and_image(tmp_path: Path) -> None:
-    path = file(tmp_path / "p.json", namespaces="default", workflowNamespace="argo", contract="2")
+    path = file(tmp_path / "p.json", namespaces="default", workflowNamespace="argo", contract="3")
     with pytest.raises(BadInput) as caught:
         read_command(["backstop", path], {})
     assert caught.value.exit is Exit.CONTRACT

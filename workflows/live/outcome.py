@@ -21,6 +21,7 @@ from guards.kube.fields import text
 from guards.kube.ports import Object
 from guards.runner.loop import OUTAGE_LIMIT
 from guards.shared.durations import format_duration
+from guards.shared.stages import HOOKS_ENDED
 from guards.shared.text import printable
 
 REPORT = "report"
@@ -126,7 +127,10 @@ def result_of(workflow: Object) -> Result | None:
     if text(report, "phase") != "Succeeded":
         message = text(report, "message")
         return of_message(message, report) or unknown(f"its report step ended with {message!r}")
-    if phase != "Succeeded":
+    stopped_late = any(
+        text(node, "displayName") == HOOKS_ENDED and text(node, "phase") == "Failed" for node in nodes_of(workflow)
+    )
+    if phase != "Succeeded" and not stopped_late:
         return unknown(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
     return Result(Exit.DONE, _summary(workflow))
 

@@ -7,7 +7,7 @@ always "child failed". They are the exit handler of a step instead, which Argo a
 from hera.workflows import models
 
 from guards.shared.hooks import CALL, Phase
-from guards.shared.stages import CONCLUDE, ENDING, NOT_TERMINATED
+from guards.shared.stages import CONCLUDE, ENDING, HOOKS_ENDED, NOT_TERMINATED
 from workflows.manifests.expressions import TOLERATED, output_of, pasted
 from workflows.manifests.isolated import Step, Steps, Suspend
 from workflows.manifests.steps import output, step
@@ -17,7 +17,6 @@ FINISH = "finish"
 """The name of the template that runs the `afterRollout` hooks."""
 CUT_SHORT = "cut-short"
 """The name of the lifecycle hook that runs them if the entrypoint has not, and of its template."""
-_HOOKS_ENDED = "hooks-not-terminated"
 
 
 def last_step(site: Site) -> Suspend | Steps:
@@ -38,7 +37,7 @@ def last_step(site: Site) -> Suspend | Steps:
     with Steps(name=ENDING) as ending:
         Step(name=NOT_TERMINATED, template=not_terminated)
         Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
-        Step(name=_HOOKS_ENDED, template=not_terminated)
+        Step(name=HOOKS_ENDED, template=not_terminated)
     return ending
 
 
@@ -46,19 +45,18 @@ def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
     """Return the Workflow's lifecycle hooks.
 
     After `argo stop` or a failed step that the user has added, the entrypoint ends before the `afterRollout` hooks.
-    They then run from here. They could not follow a stopped pod in the entrypoint, because Argo fails every node that
-    does until the pod has exited.
+    They then run from here, unless `conclude` finds that they have run. They could not follow a stopped pod in the
+    entrypoint, because Argo fails every node that does until the pod has exited.
     """
     hooks = {"exit": models.LifecycleHook(template="report")}
     if site.hooks_in(Phase.AFTER_ROLLOUT):
-        missed = f"workflow.status in ['Failed', 'Error'] && !(workflow.failures contains '{_HOOKS_ENDED}')"
-        hooks[CUT_SHORT] = models.LifecycleHook(template=CUT_SHORT, expression=missed)
+        hooks[CUT_SHORT] = models.LifecycleHook(template=CUT_SHORT, expression="workflow.status in ['Failed', 'Error']")
     return hooks
 
 
 def _finish(site: Site) -> Steps:
     conclude, call = step(site, CONCLUDE, output(CALL, ""), tells=False), output_of(CONCLUDE, CALL)
-    with Steps(name=FINISH, title=FINISH) as finish:
+    with Steps(name=FINISH) as finish:  # without a title: Argo knows an exit handler by its display name
         Step(name=CONCLUDE, template=conclude, continue_on=TOLERATED)
         Step(
             name=Phase.AFTER_ROLLOUT.template,

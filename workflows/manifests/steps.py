@@ -22,7 +22,7 @@ from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED
-from guards.parameters import ASKED, CONTRACT, ENV_PREFIX, KNOBS
+from guards.parameters import ASKED, CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
 from guards.shared.stages import MACHINE_WEIGHT
@@ -214,7 +214,7 @@ def _inputs(site: Site) -> list[Parameter]:
     it directly as the Workflow's entrypoint.
     """
     asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
-    values = asked | OWN
+    values = asked | OWN | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
     if settings.are_separate(site):
         inputs |= {name: _from_settings(name, default) for name, default in settings.of_unlisted(site).items()}

@@ -18,7 +18,7 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
-from guards.shared.stages import CONCLUDE, ENDING, NOT_TERMINATED, ROUNDS
+from guards.shared.stages import CONCLUDE, ENDING, ROUNDS
 from guards.shared.suspension import SUSPEND, WAIT
 from guards.shared.trials import TRIALS, VERDICT
 
@@ -117,13 +117,12 @@ def _with_after_rollout(workflow: Object, result: Result) -> Result:
 def _added_step_failure(workflow: Object) -> Result | None:
     """Return the failure of a custom step that the user has added to the WorkflowTemplate, or None.
 
-    The failure is ignored if the Workflow's entrypoint succeeded anyway, or has come as far as its last step.
+    The failure is ignored if the Workflow's entrypoint succeeded anyway, or is still running its last step.
     """
     nodes, name = nodes_by_id(workflow), text(workflow, "metadata", "name")
-    if any(text(node, "name") == name and text(node, "phase") == "Succeeded" for node in nodes.values()):
-        return None
-    endings = (node for node in nodes.values() if (template_of(node), text(node, "type")) == (ENDING, "Steps"))
-    if any(text(node, "name").endswith(f"].{NOT_TERMINATED}") for node in endings):
+    entrypoint = next((text(node, "phase") for node in nodes.values() if text(node, "name") == name), "")
+    ends = any((template_of(node), text(node, "type")) == (ENDING, "Steps") for node in nodes.values())
+    if entrypoint == "Succeeded" or (ends and entrypoint not in FAILED):
         return None
     retries = (node for node in nodes.values() if text(node, "type") == "Retry")
     attempt_ids = {child for node in retries for child in node.get("children") or ()}

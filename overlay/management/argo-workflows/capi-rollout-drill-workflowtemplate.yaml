@@ -171,7 +171,7 @@ spec:
             enforce: "true"
             workerOrder: homelab-workers
       - name: contract
-        value: "1"
+        value: "2"
       - name: workflowName
         value: "{{workflow.name}}"
       - name: workflowNamespace

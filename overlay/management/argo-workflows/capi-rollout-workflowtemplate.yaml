@@ -182,7 +182,7 @@ spec:
             enforce: "true"
             workerOrder: homelab-workers
       - name: contract
-        value: "1"
+        value: "2"
       - name: workflowName
         value: "{{workflow.name}}"
       - name: workflowNamespace
@@ -316,7 +316,7 @@ spec:
       - name: siteValues
         value: *settings
       - name: contract
-        value: "1"
+        value: "2"
       - name: workflowName
         value: "{{workflow.name}}"
       - name: workflowNamespace
@@ -442,7 +442,7 @@ spec:
       - name: siteValues
         value: *settings
       - name: contract
-        value: "1"
+        value: "2"
       - name: workflowName
         value: "{{workflow.name}}"
       - name: workflowNamespace
@@ -1001,7 +1001,7 @@ spec:
       - name: siteValues
         value: *settings
       - name: contract
-        value: "1"
+        value: "2"
       - name: workflowName
         value: "{{workflow.name}}"
       - name: workflowNamespace

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from guards.exits import RETRIED
-from guards.parameters import ASKED, CONTRACT, KNOBS
+from guards.parameters import ASKED, KNOBS
 from tests.authoring.reading import DECISION, STEPS, TAG, VERBS, Template, names, part, step, steps, texts
 
 
@@ -92,7 +92,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     own = {
         "siteValues": 'defaults:\n  deadline: "48h"\n'
         'default/homelab:\n  enforce: "true"\n  workerOrder: homelab-workers\n',
-        "contract": CONTRACT,
+        "contract": "2",  # an image of contract 1 would roll without the rounds, and so without hooks
         "workflowName": "{{workflow.name}}",
         "workflowNamespace": "{{workflow.namespace}}",
         "workflowUid": "{{workflow.uid}}",

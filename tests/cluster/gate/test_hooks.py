@@ -18,6 +18,7 @@ from tests.cluster.gate.test_kubeadm_rollouts import finished_runs, triggered_ru
 from tests.cluster.gate.verdict import pool_of
 from tests.cluster.management import Object, Run, played_well
 from tests.gitops.repository import install_wheel
+from workflows.live.outcome import result_of
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -236,6 +237,7 @@ def test_after_rollout_hook_runs_once_if_it_is_stopped_or_follows_a_failed_step_
     lab.argo("stop", run)
     direct(lab)
     assert (run.ended().phase, [each["outcome"] for each in calls(lab, run)]) == ("Failed", ["succeeded"])
+    assert result_of(run.workflow()).exit == 0
 
     spec = json.loads(lab.kubectl("get", "workflowtemplate", WORKFLOW_TEMPLATE, "-o", "json"))["spec"]
     (rollout,) = (each for each in spec["templates"] if each["name"] == spec["entrypoint"])

@@ -36,10 +36,10 @@ def test_failure_of_a_user_added_step_with_continue_on_does_not_fail_the_run():
     assert result(GO, CONTROL_PLANE, added("storage", "Failed"), entrypoint="Succeeded") == Result(Exit.DONE, "done")
 
 
-@pytest.mark.parametrize(("name", "code"), [("run[4].not-terminated", Exit.DONE), ("run.hooks.cut-short", Exit.BUG)])
-def test_after_rollout_hooks_are_told_of_a_user_added_failure_only_if_it_ended_the_entrypoint(name, code):
-    ending = [node(name, "Steps", "Running", "", 10) | {"templateName": "ending"}]
-    assert result(GO, CONTROL_PLANE, added("storage", "Failed"), ending, entrypoint="Running").exit is code
+@pytest.mark.parametrize(("entrypoint", "code"), [("Running", Exit.DONE), ("Failed", Exit.BUG)])
+def test_user_added_failure_beside_the_after_rollout_hooks_counts_only_if_it_ended_the_entrypoint(entrypoint, code):
+    ending = [node("run[4].not-terminated", "Steps", "Running", "", 10) | {"templateName": "ending"}]
+    assert result(GO, CONTROL_PLANE, added("storage", "Failed"), ending, entrypoint=entrypoint).exit is code
 
 
 def test_user_added_step_that_fails_once_and_succeeds_on_retry_does_not_fail_the_run():
