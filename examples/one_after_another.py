@@ -53,7 +53,9 @@ def build(clusters: list[str]) -> WorkflowTemplate:
         entrypoint="all",
         service_account_name="one-after-another",
         arguments=[Parameter(name="scope", value="all")],
-        security_context=models.PodSecurityContext(run_as_non_root=True, run_as_user=65532),
+        security_context=models.PodSecurityContext(
+            run_as_non_root=True, run_as_user=65532, seccomp_profile=models.SeccompProfile(type="RuntimeDefault")
+        ),
     ) as template:
         run = Resource(
             name="run",

@@ -29,6 +29,8 @@ spec:
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
   serviceAccountName: one-after-another
   templates:
   - inputs:
