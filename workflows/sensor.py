@@ -158,10 +158,11 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
     """
     # In the wave of the Roles: a Degraded bus fails the sync, and `submit` must work without it.
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
+    servers = events.RestrictedJetStream if jetstream.restricted else events.JetStream
     return events.EventBus(
         metadata=metadata(site.events.event_bus.name, site.argo.namespace, annotations={SYNC_WAVE: "0"}),
         spec=events.EventBusSpec(
-            jetstream=events.JetStream(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
+            jetstream=servers(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
         ),
     ).written()
 

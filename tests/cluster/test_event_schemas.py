@@ -25,7 +25,8 @@ def test_exported_argo_events_objects_have_no_unknown_keys(kind: str, go_module:
     schema = {"$ref": f"#/definitions/io.argoproj.events.v1alpha1.{kind}", "definitions": definitions}
     config = load(ROOT / "rollout.yaml").model_dump(by_alias=True)
     config["clusters"] = [*config["clusters"], config["clusters"][0] | {"namespace": "lab", "overlay": None}]
-    config["events"] = {"eventBus": {"name": "rollouts", "jetstream": {"version": "2.10.29", "volumeSize": "1Gi"}}}
+    jetstream = {"version": "2.10.29", "volumeSize": "1Gi", "restricted": True}
+    config["events"] = {"eventBus": {"name": "rollouts", "jetstream": jetstream}}
     texts = [text for text in rendered(Site.model_validate(config)).values() if f"\nkind: {kind}\n" in text]
 
     (document,) = [each for text in texts for each in yaml.safe_load_all(text)]

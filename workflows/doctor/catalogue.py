@@ -109,9 +109,9 @@ CHECKS = (
     ),
     Check(
         "pod-security",
-        "if argo.namespace is labelled with Pod Security `restricted`, Argo's executor.securityContext meets it",
+        "if argo.namespace has Pod Security `restricted`, Argo's executor and a generated EventBus meet it",
         f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
-        pod_security.executor,
+        pod_security.admitted,
     ),
     Check("argo-events", "Argo Events 1.9.6 or newer, or events.enabled: false", _DEPLOYMENTS, programs.argo_events),
     Check(

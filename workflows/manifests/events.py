@@ -161,6 +161,9 @@ class JetStream(_Part):
     version: str
     replicas: int
     persistence: Persistence | None = None
+
+
+class RestrictedJetStream(JetStream):
     security_context: Manifest = Field(default_factory=pod_context)
     container_template: Container = Container()
     reloader_container_template: Container = Container()
@@ -168,7 +171,7 @@ class JetStream(_Part):
 
 
 class EventBusSpec(_Part):
-    jetstream: JetStream
+    jetstream: JetStream | RestrictedJetStream
 
 
 class EventBus(_Object):

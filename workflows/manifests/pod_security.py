@@ -3,7 +3,7 @@
 from workflows.manifests.metadata import Manifest
 
 USER = 65532
-"""The user and group of every container. The images of Argo's executor, Argo Events and NATS name none."""
+"""The user and group of our pods. The images of Argo's executor and of Argo Events name none."""
 
 
 def pod_context() -> Manifest:

@@ -111,6 +111,10 @@ class JetStream(Part):
     """Number of NATS servers: 1, or at least 3."""
     volume_size: Annotated[str, Field(pattern=SIZE)] | None = None
     """Size of each replica's volume, from the default StorageClass. If unset, a restart loses pending messages."""
+    restricted: bool = False
+    """Run NATS as user 65532, as Pod Security `restricted` requires. Its volumes must be new or support `fsGroup`,
+    which `hostPath` does not: otherwise delete their claims and the pods.
+    """
 
     @model_validator(mode="after")
     def _can_elect(self) -> "JetStream":

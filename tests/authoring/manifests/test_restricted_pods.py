@@ -50,5 +50,5 @@ def test_pods_of_the_trigger_are_restricted(site: Site, files: Any) -> None:
     for name in ("event-source", "sensor"):
         (found,) = files[f"capi-rollout/{name}-capi-rollout.yaml"]
         assert_restricted(found["spec"]["template"], found["spec"]["template"]["container"])
-    bus = sensor.event_bus(site, JetStream(version="2.10.29"))["spec"]["jetstream"]
+    bus = sensor.event_bus(site, JetStream(version="2.10.29", restricted=True))["spec"]["jetstream"]
     assert_restricted(bus, bus["containerTemplate"], bus["reloaderContainerTemplate"], bus["metricsContainerTemplate"])

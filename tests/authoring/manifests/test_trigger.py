@@ -279,7 +279,7 @@ def test_event_bus_is_exported_only_when_configured(files: Any, rich_files: Any)
 
     assert file not in files
     assert (bus["metadata"]["name"], bus["metadata"]["namespace"]) == ("rollouts", "argo")
-    assert {key: bus["spec"]["jetstream"][key] for key in ("version", "replicas", "persistence")} == {
+    assert bus["spec"]["jetstream"] == {  # no other user: it could not read the volumes of an existing bus
         "version": "2.10.29",
         "replicas": 3,
         "persistence": {"accessMode": "ReadWriteOnce", "volumeSize": "1Gi"},

@@ -1,6 +1,7 @@
-"""Check that the runs' namespace admits the containers that Argo adds to every pod.
+"""Check that the runs' namespace admits the containers that Argo adds to every pod, and a generated EventBus.
 
-They get only the controller's `executor.securityContext`, which is empty by default. `drill` tests the pods of hooks.
+Argo's containers get only the controller's `executor.securityContext`, which is empty by default. `drill` tests the
+pods of hooks.
 """
 
 import json
@@ -8,10 +9,10 @@ from collections.abc import Iterator
 
 from guards.kube.fields import at, label, mapping, text, texts
 from guards.kube.ports import Object
-from workflows.doctor.checks.argo import responsible
+from workflows.doctor.checks.argo import EXPORT, responsible
 from workflows.doctor.controllers import config_map_of
 from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import EVERYWHERE, NAMESPACE
+from workflows.doctor.kinds import EVENT_BUS, EVERYWHERE, NAMESPACE
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests.pod_security import container_context
 
@@ -20,7 +21,7 @@ _LENIENT = (None, "privileged", "baseline")
 """Kubernetes treats any other value of a label as `restricted`."""
 
 
-def executor(facts: Facts) -> Iterator[Row]:
+def admitted(facts: Facts) -> Iterator[Row]:
     name = facts.site.argo.namespace
     if (namespace := facts.get(NAMESPACE, EVERYWHERE, name)) is None:
         yield unknown(f"namespace {name} does not exist, so its labels are unknown")
@@ -30,6 +31,22 @@ def executor(facts: Facts) -> Iterator[Row]:
         yield good(f"not needed: no label of namespace {name} asks for restricted (a cluster's default is not visible)")
         return
     level = f"namespace {name} has {LABEL}/{modes[0]}=restricted"
+    yield from _executor(facts, level, enforced=modes[0] == "enforce")
+    yield from _event_bus(facts, level, enforced=modes[0] == "enforce")
+
+
+def _event_bus(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
+    """Report a generated EventBus that runs as root. A context that the user patched in counts too."""
+    site, bus = facts.site, facts.site.events.event_bus
+    if not site.has_trigger or bus.jetstream is None or bus.jetstream.restricted:
+        return
+    if not mapping(facts.get(EVENT_BUS, site.argo.namespace, bus.name) or {}, "spec", "jetstream", "securityContext"):
+        seen = f"{level}, but EventBus {site.argo.namespace}/{bus.name} runs as root"
+        fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT}"
+        yield bad(f"{seen}, so its next pods are refused", fix) if enforced else unknown(seen, fix)
+
+
+def _executor(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
     if not (controllers := responsible(facts)):
         yield unknown(f"{level}; no Deployment runs a controller for the runs, so executor.securityContext is unknown")
     for each in controllers:
@@ -43,7 +60,7 @@ def executor(facts: Facts) -> Iterator[Row]:
             f"kubectl -n {where} edit configmap {config_map}  # or in the Helm values; "
             f"executor: {json.dumps({'securityContext': container_context()})}"
         )
-        if modes[0] != "enforce":
+        if not enforced:
             yield unknown(f"{seen}, so Argo's containers violate it", fix)
         elif mapping(each.section("workflowDefaults"), "spec").get("podSpecPatch"):
             yield unknown(f"{seen}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
