@@ -11,6 +11,12 @@ from ci.cluster.settings import ARGO_NAMESPACE, BIN, PKI, pins
 MODULE = "github.com/argoproj/argo-workflows/v3"
 RBAC = {"ServiceAccount", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"}
 EXECUTOR_RIGHTS = [{"apiGroups": ["argoproj.io"], "resources": ["workflowtaskresults"], "verbs": ["create", "patch"]}]
+EXECUTOR = {
+    "imagePullPolicy": "IfNotPresent",
+    "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
+    "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+}
+"""The controller's setting `executor`. The gate's labs enforce Pod Security `restricted`, and so need this context."""
 
 
 def executor_image() -> str:
@@ -61,7 +67,7 @@ def settings() -> list[render.Object]:
     data = {
         "metricsConfig": "enabled: false\n",
         "telemetryConfig": "enabled: false\n",
-        "executor": "imagePullPolicy: IfNotPresent\nresources: {requests: {cpu: 10m, memory: 32Mi}}\n",
+        "executor": json.dumps(EXECUTOR),
     }
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "executor"}
     rights = "rbac.authorization.k8s.io/v1"

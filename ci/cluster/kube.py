@@ -54,9 +54,9 @@ def kubectl(*arguments: str, stdin: str | None = None) -> str:
     return done.stdout
 
 
-def apply(manifest: str) -> None:
+def apply(manifest: str, *flags: str) -> None:
     """Apply YAML or JSON documents server-side, forcing ownership of every field.
 
     kubectl's validation is off, because it fetches the whole API schema on each call, which takes seconds.
     """
-    kubectl("apply", "--server-side", "--force-conflicts", "--validate=false", "-f", "-", stdin=manifest)
+    kubectl("apply", "--server-side", "--force-conflicts", "--validate=false", *flags, "-f", "-", stdin=manifest)

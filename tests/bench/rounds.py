@@ -36,8 +36,7 @@ TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 @contextmanager
 def default_requeue_time(management: Management) -> Iterator[None]:
     """Run a second Argo controller with the default requeue time, for the Workflows with the instance ID INSTANCE."""
-    config = {"instanceID": INSTANCE, "metricsConfig": {"enabled": False}}
-    config["executor"] = {"resources": {"requests": {"cpu": "10m", "memory": "32Mi"}}}
+    config = {"instanceID": INSTANCE, "metricsConfig": {"enabled": False}, "executor": argo.EXECUTOR}
     head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": INSTANCE, "namespace": ARGO_NAMESPACE}}
     management.apply(json.dumps(head | {"data": {"config": json.dumps(config)}}))
     command, env = (*argo.controller().argv, "--configmap", INSTANCE), {"LEADER_ELECTION_DISABLE": "true"}

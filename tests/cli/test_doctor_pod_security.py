@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from ci.cluster.argo import EXECUTOR
 from tests.cli.conftest import ROOT, Run
 from tests.cli.installation import Document, Installation
 from tests.cli.test_controller_settings import check, configure
@@ -59,8 +60,33 @@ def test_executor_setting_is_judged_by_the_labels_of_the_namespace(
     assert (found, named in seen) == (result, True), seen
 
 
-def test_documented_setting_passes(run: Run, cluster: Installation, folder: Path) -> None:
+@pytest.mark.parametrize(
+    ("label", "restricted", "applied", "results"),
+    [
+        ("enforce=restricted", False, {}, ["good", "bad"]),
+        ("audit=restricted", False, {}, ["good", "unknown"]),
+        ("enforce=baseline", False, {}, ["good"]),
+        ("enforce=restricted", True, {}, ["good"]),
+        ("enforce=restricted", False, {"securityContext": {"runAsNonRoot": True}}, ["good"]),
+    ],
+)
+def test_generated_event_bus_that_runs_as_root_is_reported(
+    run: Run, cluster: Installation, folder: Path, label: str, restricted: bool, applied: Document, results: list[str]
+) -> None:
+    file = folder / "rollout.yaml"
+    events = {"eventBus": {"jetstream": {"version": "2.10.29", "restricted": restricted}}}
+    file.write_text(yaml.safe_dump(yaml.safe_load(file.read_text()) | {"events": events}))
+    cluster.the("EventBus", "default")["spec"] = {"jetstream": applied}
+    set_label(cluster, label)
+    configure(cluster, executor(MET))
+    assert [result for result, _ in check(run, cluster, folder, "pod-security")] == results
+
+
+def test_documented_setting_passes_and_is_that_of_the_test_cluster(
+    run: Run, cluster: Installation, folder: Path
+) -> None:
     (block,) = re.findall(r"```yaml\n(executor:.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
     set_label(cluster, "enforce=restricted")
     configure(cluster, yaml.safe_load(block))
     assert [result for result, _ in check(run, cluster, folder, "pod-security")] == ["good"]
+    assert yaml.safe_load(block) == executor(EXECUTOR["securityContext"])

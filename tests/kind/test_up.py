@@ -108,7 +108,7 @@ def test_cluster_up_passes_its_flags_to_the_deployment_of_the_fake_talos_provide
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     applied: list[str] = []
-    monkeypatch.setattr("ci.cluster.kube.apply", applied.append)
+    monkeypatch.setattr("ci.cluster.kube.apply", lambda manifest, *_: applied.append(manifest))
     cluster.up("capi", FLAGS)
     assert '"--node-ready", "15s"]' in applied[-1]
     assert "localhost/talos-lab:0123" in applied[-1]

@@ -39,7 +39,7 @@ def up(level: str, talos_lab_flags: tuple[str, ...], config: Path = CONFIG) -> N
         KIND.mkdir(exist_ok=True)
         whole_node(config)
         if level != "api":
-            rights_of_tests()
+            settings_of_tests()
             pulled.argo_workflows()
             step_image()
         if level == "capi":
@@ -85,10 +85,13 @@ def wait_ready() -> None:
             return
 
 
-def rights_of_tests() -> None:
-    """Create Argo's namespace and the RBAC that lets test Workflows report results."""
+def settings_of_tests() -> None:
+    """Create Argo's namespace, its controller's ConfigMap and the RBAC that lets test Workflows report results.
+
+    They have their own field manager, so that applying Argo's release, whose ConfigMap is empty, keeps the settings.
+    """
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ARGO_NAMESPACE}}
-    kube.apply(render.as_list([namespace, *(each for each in argo.settings() if each["kind"] in argo.RBAC)]))
+    kube.apply(render.as_list([namespace, *argo.settings()]), "--field-manager=test-cluster")
 
 
 def step_image() -> str:

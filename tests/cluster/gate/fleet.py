@@ -15,7 +15,7 @@ import yaml
 
 from tests.cluster.gate.judge import KINDS, UNGATED, judging
 from tests.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab
-from tests.cluster.gate.provision import _apply_namespace, _install, without_installation
+from tests.cluster.gate.provision import RESTRICTED, _apply_namespace, _install, without_installation
 from tests.cluster.management import SITE, Management, Object, Run, wait_for
 
 WIPE = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/wipe"
@@ -104,7 +104,7 @@ def fleet(
         assert not any(failures), failures
         places = [each.result() for each in futures]
 
-        _apply_namespace(management, namespace, {})
+        _apply_namespace(management, namespace, RESTRICTED)
         stack.callback(partial(management.kubectl, "delete", "namespace", namespace, "--wait=false"))
         clusters = [
             {"name": CLUSTER, "namespace": place, **keys} for place, (_, keys) in zip(places, labs, strict=True)

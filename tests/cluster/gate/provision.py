@@ -20,6 +20,9 @@ from workflows import export
 from workflows.manifests.admission import deletion
 from workflows.site import load
 
+RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
+"""The label of every namespace with runs, so that each scenario also shows that its pods meet this standard."""
+
 
 @contextmanager
 def provisioned(
@@ -41,14 +44,14 @@ def provisioned(
     if triggered:
         start_argo_events(management)
     namespace = f"gate-{secrets.token_hex(3)}"
-    _apply_namespace(management, namespace, {"capi-rollout/gate": "disabled"})
+    _apply_namespace(management, namespace, RESTRICTED | {"capi-rollout/gate": "disabled"})
     try:
         site = folder / "rollout.yaml"
         base, more = _site(namespace, pools, layout, enforce, triggered), settings or {}
         site.write_text(yaml.safe_dump(base | more | {"argo": base["argo"] | more.get("argo", {})}))
         exported = _install(management, site)
         _create(management, namespace, pools, layout)
-        _apply_namespace(management, namespace, {})
+        _apply_namespace(management, namespace, RESTRICTED)
         Event().wait(2)  # for admission's cache of Namespaces
         trigger = event_bus(management, namespace, folder) if triggered else nullcontext()
         with trigger, judging(management.api, namespace, CLUSTER, KINDS if enforce else UNGATED) as judge:

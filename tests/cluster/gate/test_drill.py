@@ -169,7 +169,6 @@ def test_pod_that_is_not_scheduled_or_not_admitted_fails_by_name(new_lab: NewLab
     unscheduled = hook("lacks_a_claim", timeout="20s")
     hooks = {"afterMachine": [hook("privileged"), unscheduled, hook("destructive")]}
     lab = new_lab({CP: 1, WEB: 1}, settings={"tryHooks": True, "hooks": hooks})
-    lab.kubectl("label", "namespace", lab.namespace, "pod-security.kubernetes.io/enforce=baseline")
     lab.commit(1, WEB)
     run = lab.submit("workers")
     rows = drill(lab, 3)

@@ -19,6 +19,7 @@ from tests.cluster.gate.verdict import pool_of
 from tests.cluster.management import Object, Run, played_well
 from tests.gitops.repository import install_wheel
 from workflows.live.outcome import result_of
+from workflows.manifests.pod_security import container_context
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -243,7 +244,7 @@ def test_after_rollout_hook_runs_once_if_it_is_stopped_or_follows_a_failed_step_
     (rollout,) = (each for each in spec["templates"] if each["name"] == spec["entrypoint"])
     rollout["steps"].insert(-1, [{"name": "own", "template": "own"}])
     fails = {"image": lab.management.image, "command": ["python", "-c", "raise SystemExit(7)"]}
-    spec["templates"].append({"name": "own", "container": fails})
+    spec["templates"].append({"name": "own", "container": fails | {"securityContext": container_context()}})
     lab.management.patch("workflowtemplates", WORKFLOW_TEMPLATE, {"spec": spec}, lab.namespace)
     lab.commit(3, WEB)
     run = lab.submit("workers").ended()
@@ -266,6 +267,7 @@ def test_container_hook_is_retried_and_its_result_reaches_a_template_ref_hook(ne
         "container": {
             "image": management.image,
             "command": ["python", "-c", "print('got {{inputs.parameters.prepared}}')"],
+            "securityContext": container_context(),
         },
     }
     head = {"apiVersion": "argoproj.io/v1alpha1", "kind": "WorkflowTemplate", "spec": {"templates": [echo]}}
