@@ -33,6 +33,8 @@ class Finding:
     """The cause and the fix. It reaches logs and notifications, so it quotes nothing that may be secret."""
     name: str = ""
     """The NAME of the waiver `RULE/NAME`. By default it is the name of `of`."""
+    topic: str = ""
+    """A few words that can stand for the text, if it is normal that this is not checked offline."""
 
     @property
     def waiver(self) -> str:

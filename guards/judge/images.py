@@ -107,4 +107,5 @@ def _finding(needed: Needed, problem: Problem) -> Finding:
 
 
 def _not_checked(successor: Successor, text: str) -> Finding:
-    return Finding(Level.NOT_CHECKED, successor.pool, successor.pool.spec, text if successor.means.look_up else OFFLINE)
+    text, topic = (text, "") if successor.means.look_up else (OFFLINE, "whether the images exist")
+    return Finding(Level.NOT_CHECKED, successor.pool, successor.pool.spec, text, topic=topic)

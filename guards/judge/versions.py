@@ -41,7 +41,7 @@ def minor_skip(successor: Successor) -> Iterator[Finding]:
     """A control plane goes up by one minor version at most."""
     if successor.is_control_plane and successor.before is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
-        yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text)
+        yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
     elif text := _step(successor, "minor-skip"):
         yield Finding(Level.ERROR, successor.pool, successor.version, text)
 

@@ -71,8 +71,8 @@ class _Patched:
 def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> tuple[list[str], str, list[str]]:
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error.
 
-    Return the warnings, a message on whether talosctl validated the patches ("" if there are no patches), and a line
-    for each thing that was not checked.
+    Return the warnings, a message on whether talosctl validated the patches ("" if there are no patches), and what
+    was not checked.
     """
     pools = [
         _Patched(cluster, pool, list(_sources(site, cluster, pool)))
@@ -90,7 +90,14 @@ def check_patches(site: Site, exported: ExportedPatches, only: str | None = None
     if found.errors:
         raise BadPatches(_lines(found.errors))
     warnings = [f"warning: {line}" for line in _lines(found.warnings)]
-    return warnings, validation if patched else "", not_checked(found.not_checked)
+    return warnings, validation if patched else "", _briefly(found.not_checked)
+
+
+def _briefly(findings: Sequence[Finding]) -> list[str]:
+    """Return one sentence for what `export` normally cannot check, after a full line for each other finding."""
+    topics = ", ".join(dict.fromkeys(each.topic for each in findings if each.topic))
+    usual = f"Not checked offline: {topics}.\nThis is normal; docs/checks.md#preconditions says what checks them."
+    return [*not_checked(each for each in findings if not each.topic), *([usual] if topics else [])]
 
 
 def _lines(messages: dict[str, list[str]]) -> list[str]:

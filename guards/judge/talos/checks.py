@@ -191,7 +191,7 @@ def no_install_disk(successor: Successor) -> Iterator[Finding]:
     if not (known and config.certain and (is_pinned or successor.server_class)):
         if not _has_disk(base.documents):
             text = f"the install disk, because {text} and the ServerClass or its Servers are not at hand"
-            yield Finding(Level.NOT_CHECKED, config, config.spec, text)
+            yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
     elif len(without) == len(known):
         yield report(Level.ERROR, config, config.spec, f"{text}, so {fix}")
     else:

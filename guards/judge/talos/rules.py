@@ -51,7 +51,7 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
     unseen += ["Servers"] * (successor.servers is None)
     if unseen:
         text = f"the Talos patches of Sidero's {' and '.join(unseen)}; a run reads them if preconditions.hosts is on"
-        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
+        yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
 
 
 RULES = tuple(

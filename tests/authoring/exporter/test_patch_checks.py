@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ import yaml
 
 from guards.talos import talosctl
 from workflows import Site, export
+from workflows.exporter import patch_checks
 from workflows.exporter.patch_checks import BadPatches, check_patches
 
 SITE = """\
@@ -206,3 +208,18 @@ def test_talosctl_accepts_example_patches_combined_with_server_class_patches(sit
             patches = [*pool.strategic_patches, *operations, *spec.get("strategicPatches", [])]
             assert len(patches) > len(pool.strategic_patches)
             assert program.rejection_of(talosctl.Base(machine_type, pool.talos_version), patches) is None
+
+
+def test_what_export_never_checks_in_the_example_is_one_short_note(site: Site) -> None:
+    (note,) = patch_checks.check_patches(site, lambda _cluster, _pool: None)[2]
+    assert [word for word in ("version", "install disk", "Sidero", "images") if word not in note] == []
+    assert [len(line) <= 100 for line in note.splitlines()] == [True, True]
+
+
+def test_anything_else_that_export_has_not_checked_keeps_its_reason(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    judge = patch_checks.judge
+    monkeypatch.setattr(patch_checks, "judge", lambda pool: [(rule, replace(f, topic="")) for rule, f in judge(pool)])
+    notes = patch_checks.check_patches(site, lambda _cluster, _pool: None)[2]
+    assert any(each.startswith("not checked: the install disk, because") for each in notes)
