@@ -91,7 +91,8 @@ def test_failure_message_suggests_pause_commands_only_if_the_rollout_is_unsafe_t
     began = advance(RunState(started_at=NOON), rolling, wanted).memory
 
     def last_word(seen: Snapshot) -> Verdict:
-        return refusal(list(changed(Poll(seen, began, wanted))), seen)
+        poll = Poll(seen, began, wanted)
+        return refusal(list(changed(poll)), poll)
 
     scaled = pool(WORKERS, replicas=4)
     assert not last_word(replace(rolling, pools=(pool(CP), scaled))).commands

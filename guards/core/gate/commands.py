@@ -6,6 +6,7 @@ import shlex
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
+from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
 from guards.shared.workload_access import KUBECONFIGS, connected_key
@@ -21,9 +22,21 @@ def cli(poll: Poll, verb: str, flags: str = "") -> str:
     return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
 
 
-def submit(poll: Poll, flags: str = "") -> str:
-    """Return the command for another run. It repeats `--acknowledge`, without which `last-run` may refuse it."""
-    return cli(poll, "submit", f"{flags} {'--acknowledge' * poll.parameters.acknowledge}".strip())
+def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
+    """Return the command for another run, which has this run's scope unless `scope` is given."""
+    return cli(poll, "submit", f"{flags} {repeated(poll.parameters, scope, acknowledge=acknowledge)}".strip())
+
+
+def submit_for(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
+    """Return the command for another run, with a wider scope if this run's does not cover the pool."""
+    return submit(poll, scope=None if poll.parameters.covers(pool.scope) else Scope.ALL, acknowledge=acknowledge)
+
+
+def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
+    """Return the flags that repeat a run: its scope, and `--acknowledge`, without which `last-run` may refuse it."""
+    scope = scope or (None if parameters.scope is Scope.ALL else parameters.scope)
+    flags = scope and f"--scope {scope}", "--acknowledge" * (acknowledge or parameters.acknowledge)
+    return " ".join(filter(None, flags))
 
 
 def kubectl(poll: Poll, arguments: str) -> str:

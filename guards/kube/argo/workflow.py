@@ -4,6 +4,7 @@ import re
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.commands import repeated
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.kube import legacy
@@ -190,7 +191,7 @@ def _of_finished(steps: list[Step]) -> Result | None:
 
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     stopped = "the run was stopped while it was suspended, so the rollout stays held"
-    again = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace)
+    again = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters))
     return Result(Exit.INTERRUPTED, f"{stopped}; next: {again}")
 
 

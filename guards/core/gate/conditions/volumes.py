@@ -78,8 +78,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     found = against_a_wipe(poll, pool, _not_updated_in_place(poll, pool, _could_go(poll, pool, removal)))
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
     rebuilding = any(each.departed_at for each in records)
-    scope = f"--scope {poll.scopes[0].value}" if len(poll.scopes) == 1 else ""
-    restart = f"{commands.cli(poll, 'stop')}; {commands.submit(poll, scope)}"
+    restart = f"{commands.cli(poll, 'stop')}; {commands.submit(poll)}"
     for each in found[:MOST_NAMED]:
         failed = each.status is Status.FAILED
         text = each.text if failed else f"not checked: {each.text}"

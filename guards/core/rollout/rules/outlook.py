@@ -64,5 +64,5 @@ def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]
         for removal in (each for each in turn.removals if each.machines and goes_first(poll, turn.pool, each)):
             retry = hold == "replacement" and is_retry(poll, removal)
             if retry or (hold == "budget" and shared) or (first and first.waits and first.waits[0].urgent):
-                submit = commands.submit(poll, "--scope all")
+                submit = commands.submit(poll, scope=Scope.ALL)
                 yield Finding("new-run", f"{removal} must be replaced first; next: {submit}", str(turn.pool))
