@@ -84,3 +84,11 @@ def test_missing_argo_cd_sync_waves_are_a_warning_in_enforce_mode_and_an_error_i
     text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")
     found = change(tmp_path, text, newer("workers", text=text))
     assert {each.level for each in found.objections if each.rule == "waves"} == {level}
+
+
+@pytest.mark.parametrize(("surge", "feasible"), [(0, True), (1, False)])
+def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int, feasible: bool) -> None:
+    text = GATED.replace("maxSurge: 0", f"maxSurge: {surge}")
+    found = of_files(change(tmp_path, GATED, newer("cp", text=text)))
+    suggested = any("capi-rollout submit" in command for each in found.insights for command in each.commands)
+    assert (found.exit == 0, suggested) == (feasible, feasible)
