@@ -74,7 +74,9 @@ def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple
     if f"capi-rollout-{PREFIX}{trial.name}" in message or '"workload-kubeconfig"' in message:
         return message, cli_hint("connect", parameters.cluster_name, parameters.cluster_namespace)
     if secret := re.search(r'secret "([-.\w]+)" not found', message):
-        return message, f"{kubectl} create secret generic {secret[1]} --from-file=KEY=FILE"
+        keys = [key for name, key in trial.secret_keys if name == secret[1]] or ["KEY"]
+        files = " ".join(f"--from-file={key}=FILE" for key in keys)
+        return message, f"{kubectl} create secret generic {secret[1]} {files}"
     if message.startswith(CANNOT_START):
         return message, f"{kubectl} describe pod {pod}"
     if text(node, "phase") == "Pending":

@@ -51,6 +51,8 @@ class Trial:
     title: str
     method: Method
     seconds: int
+    secret_keys: tuple[tuple[str, str], ...] = ()
+    """The Secrets' keys that its pod names, as (Secret, key)."""
 
     @property
     def template(self) -> str:
@@ -65,7 +67,7 @@ _TRIALS = TypeAdapter(tuple[Trial, ...], config={"defer_build": True})
 
 
 def encode_trials(trials: Iterable[Trial]) -> str:
-    return _TRIALS.dump_json(tuple(trials)).decode()
+    return _TRIALS.dump_json(tuple(trials), exclude_defaults=True).decode()
 
 
 def parse_trials(text: str) -> tuple[Trial, ...]:

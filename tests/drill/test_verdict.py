@@ -1,6 +1,7 @@
 """The verdict on trials, and why a pod cannot start, from a Workflow's nodes and its pods' Events."""
 
 import io
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -180,3 +181,16 @@ def test_table_ends_a_row_with_its_command_and_prints_no_control_character() -> 
         " " * 11 + "next: fix it",
         False,
     )
+
+
+@pytest.mark.parametrize(
+    ("keys", "files"),
+    [
+        ((("token", "user"), ("other", "url"), ("token", "pin")), "--from-file=user=FILE --from-file=pin=FILE"),
+        ((("other", "url"),), "--from-file=KEY=FILE"),
+    ],
+)
+def test_command_for_a_missing_secret_has_the_keys_that_the_hook_reads(keys: Any, files: str) -> None:
+    argo = Argo(node(TRIAL.template, "Pending"), events=[MOUNT])
+    result = argo.verdict(trial=replace(TRIAL, secret_keys=keys))
+    assert f"create secret generic token {files};" in result.sentence

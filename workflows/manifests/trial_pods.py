@@ -85,6 +85,25 @@ def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifes
     return Method.STARTED if modules is None else Method.IMPORTS, trial
 
 
+def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
+    """Return the (Secret, key) pairs that a template's variables and volumes name. Argo expressions are left out."""
+    named = (pair for pair in _secret_keys(template) if all(re.fullmatch(r"[-.\w]+", each) for each in pair))
+    return tuple(dict.fromkeys(named))
+
+
+def _secret_keys(value: object) -> Iterator[tuple[str, str]]:
+    if isinstance(value, list):
+        for each in value:
+            yield from _secret_keys(each)
+    elif isinstance(value, dict):
+        if isinstance(variable := value.get("secretKeyRef"), dict):
+            yield variable.get("name", ""), variable.get("key", "")
+        if isinstance(volume := value.get("secret"), dict):
+            name = volume.get("secretName") or volume.get("name", "")
+            yield from ((name, item.get("key", "")) for item in volume.get("items", ()))
+        yield from _secret_keys([*value.values()])
+
+
 def _do_nothing(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
     mount = {"name": _VOLUME, "mountPath": _NOTHING.rpartition("/")[0]}
     for each in containers:

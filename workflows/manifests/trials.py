@@ -26,7 +26,7 @@ from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import DRILLER, RUNNER, Manifest
 from workflows.manifests.pinning import pinned_step
 from workflows.manifests.steps import EXPECTS_MORE, OWN, RETRY, output, script
-from workflows.manifests.trial_pods import trial_of
+from workflows.manifests.trial_pods import secret_keys, trial_of
 from workflows.site import Site
 from workflows.site.hooks import Hook
 from workflows.site.storage_expansion import StorageHook
@@ -71,7 +71,7 @@ def _of_hooks(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[t
             method, template = trial_of(site, real, called=drill and hook.drill)
         seconds = hook.seconds if method is Method.CALLED else min(hook.seconds, LONGEST)
         title = f"{phase} {hook.name}" if method is Method.STORAGE else f"{phase} hook {hook.name}"
-        trial = Trial(trial_name(phase, hook.name), title, method, seconds)
+        trial = Trial(trial_name(phase, hook.name), title, method, seconds, secret_keys(template))
         yield trial, hook, template and _named(trial, template)
 
 

@@ -133,3 +133,22 @@ def test_argo_lint_accepts_the_trials_of_every_kind_of_hook(tool: Callable[[str]
         (file := tmp_path / f"{number}.yaml").write_text(yaml.safe_dump(document))
         done = subprocess.run([tool("argo"), "lint", "--offline", "--strict", file], capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_trial_lists_the_secret_keys_that_its_pod_names(tmp_path: Path) -> None:
+    code = """
+    from hera.workflows import SecretEnv, SecretVolume, models
+    box = Container(
+        name="box", command=["a"],
+        env=[
+            SecretEnv(name="A", secret_name="ticket", secret_key="token"),
+            SecretEnv(name="B", secret_name="ticket", secret_key="{{workflow.name}}"),
+        ],
+        volumes=[
+            SecretVolume(name="v", secret_name="tls", mount_path="/v", items=[models.KeyToPath(key="ca", path="a")])
+        ],
+    )
+    """
+    template = drill_of(site_with(tmp_path, {"afterMachine": [{"name": "box", "python": "mine.py:box"}]}, code))
+    inputs = {each["name"]: each.get("value") for each in by_name(template)["verdict"]["inputs"]["parameters"]}
+    assert [set(each.secret_keys) for each in parse_trials(inputs["trials"])] == [{("ticket", "token"), ("tls", "ca")}]
