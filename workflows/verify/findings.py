@@ -39,8 +39,11 @@ def finding(rule: str, what: Object | str, place: Place, text: str, *, next: str
 
     `next` is the command suggested to the user; by default it opens the file at the line.
     """
-    command = next or f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
-    return Finding(rule, Level.ERROR, place, str(what), text, command)
+    return Finding(rule, Level.ERROR, place, str(what), text, next or edit(place))
+
+
+def edit(place: Place) -> str:
+    return f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
 
 
 def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:

@@ -10,6 +10,7 @@ from guards.judge.findings import not_checked
 from workflows.verify.commits import Commit
 from workflows.verify.files import Without, Worktree
 from workflows.verify.findings import Finding, Level
+from workflows.verify.generated import at_the_source
 from workflows.verify.git import NoCommit, Repository
 from workflows.verify.rules import (
     appliers,
@@ -153,7 +154,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
             repository.close()
     reported = [each for each in found if not options.only or each.place.path in options.only]
     return Report(
-        tuple(_in_order(reported)),
+        tuple(at_the_source(_in_order(reported), sources)),
         len(tree.paths),
         len(_judged(tree, reached=True)),
         unseen,

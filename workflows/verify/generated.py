@@ -1,0 +1,36 @@
+"""Send the reader of a finding in an exported file to the config file, because `export` would undo an edit."""
+
+import os
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import cache
+from pathlib import PurePath
+
+from workflows.verify import shell
+from workflows.verify.findings import Finding, edit
+from workflows.verify.sources import Sources
+from workflows.yamls.header import EARLIER_HEADER, HEADER
+
+CONFIG_FILE = "rollout.yaml"
+
+
+def at_the_source(found: Iterable[Finding], sources: Sources) -> list[Finding]:
+    """Return the findings. Those that would open a generated file open the config file and export it instead."""
+
+    @cache
+    def is_generated(path: str) -> bool:
+        return (sources.text(path) or "").startswith((HEADER.rstrip(), EARLIER_HEADER.rstrip()))
+
+    return [
+        replace(each, next=_edit_and_export(each.place.path))
+        if each.next == edit(each.place) and is_generated(each.place.path)
+        else each
+        for each in found
+    ]
+
+
+def _edit_and_export(generated: str) -> str:
+    """Use the nearest config file above the generated one, or else that of the current folder."""
+    above = (os.path.relpath(each / CONFIG_FILE) for each in PurePath(os.path.abspath(generated)).parents)
+    file = shell.path(next(filter(os.path.isfile, above), CONFIG_FILE))
+    return f"${{EDITOR:-vi}} {file} && capi-rollout export{'' if file == CONFIG_FILE else f' --site {file}'}"
