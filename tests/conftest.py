@@ -63,11 +63,11 @@ def is_watched(item: pytest.Item) -> bool:
 
 
 @pytest.fixture(autouse=True)
-def _no_secret_gets_out(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def _no_secret_gets_out(request: pytest.FixtureRequest) -> Iterator[None]:
     if not is_watched(request.node):
         yield
         return
-    ears = Ears(monkeypatch)
+    ears = Ears(request.getfixturevalue("monkeypatch"))
     try:
         yield
     finally:

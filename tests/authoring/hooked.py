@@ -8,6 +8,7 @@ import yaml
 
 from workflows.manifests import hooks
 from workflows.site import Site
+from workflows.yamls import plain
 
 EXAMPLE = Path(__file__).parents[2] / "rollout.yaml"
 IMPORTS = "from hera.workflows import *\nfrom hera.shared import global_config\n"
@@ -22,7 +23,7 @@ def named(*names: str) -> list[dict[str, Any]]:
 
 def written(folder: Path, top: Any = None, code: str = "", cluster: Any = None, pool: Any = None, **more: Any) -> Path:
     """Write a rollout.yaml with the given top-level, cluster and worker pool hooks, and write `code` to mine.py."""
-    site = yaml.safe_load(EXAMPLE.read_text()) | more
+    site = plain.load(EXAMPLE.read_text()) | more
     first = site["clusters"][0]
     for level, given in ((site, top), (first, cluster), (first["workers"][0], pool)):
         if given:

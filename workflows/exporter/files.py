@@ -277,7 +277,7 @@ def _hook_templates(site: Site, texts: dict[PurePosixPath, str]) -> dict[str, Ma
     """Return the exported templates by name, if there are hooks. Building them again would import the hooks twice."""
     if not site.has_hooks:
         return {}
-    exported = yaml.safe_load(texts[ROOT / "argo-workflows" / TEMPLATE_FILE])
+    exported = yamls.load(texts[ROOT / "argo-workflows" / TEMPLATE_FILE])
     return {each["name"]: each for each in exported["spec"]["templates"]}
 
 

@@ -4,6 +4,7 @@ import json
 import os
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 
 from pydantic import Field, PrivateAttr, ValidationError, model_validator
@@ -212,6 +213,7 @@ class SiteFile(Site):
     """Default values for every pool of every cluster."""
 
 
+@cache
 def schema() -> str:
     """Return the JSON schema of the config file."""
     draft = {"$schema": "https://json-schema.org/draft/2020-12/schema"}

@@ -9,6 +9,7 @@ from bisect import bisect_left
 from collections.abc import Mapping
 from dataclasses import MISSING, Field, fields, is_dataclass, replace
 from datetime import datetime, timedelta
+from functools import cache
 from types import UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
@@ -54,6 +55,7 @@ def filled(hint: Any, number: int = 1) -> Any:
     return plain[hint]
 
 
+@cache
 def full(number: int = 1) -> RunState:
     return RunState(**{name: filled(hint, number) for name, hint in HINTS.items()})
 
