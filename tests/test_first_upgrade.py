@@ -17,6 +17,7 @@ PAGE = (ROOT / "docs/your-first-upgrade.md").read_text(encoding="utf-8")
 (HOOK,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 
 
+@pytest.mark.thorough
 def test_export_of_the_tutorials_config_includes_its_hook_storage_and_install_folder(tmp_path: Path) -> None:
     (tmp_path / "rollout.yaml").write_text(CONFIG)
     (tmp_path / "hooks").mkdir()

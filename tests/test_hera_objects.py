@@ -90,6 +90,7 @@ def test_hera_global_defaults_do_not_change_the_exported_objects(expected: list[
     assert hera.Workflow(name="mine").parallelism == 7
 
 
+@pytest.mark.thorough
 def test_export_calls_neither_pre_build_hooks_nor_the_token_callback_set_in_heras_global_config() -> None:
     for kind in (hera.Script, hera.Steps, hera.Suspend, hera.WorkflowTemplate, hera.CronWorkflow, hera.Workflow):
 

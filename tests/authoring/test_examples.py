@@ -105,6 +105,7 @@ def test_recorded_cluster_example_matches_golden_file(repository: Path) -> None:
     assert said(repository, "recorded") == (GOLDEN / "recorded.txt").read_text()
 
 
+@pytest.mark.thorough
 def test_call_in_the_docstring_of_the_own_steps_example_exports_its_hooks(
     site: workflows.Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

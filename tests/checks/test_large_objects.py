@@ -48,6 +48,7 @@ def server() -> Iterator[Paginated]:
         yield paginated
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "sizes",
     [[50 * KIB] * 60, [ETCD_LIMIT] * 7, [3 * MIB], [*[100] * 70, 6 * MIB, *[100] * 70]],
@@ -68,12 +69,14 @@ def test_small_objects_are_listed_with_the_maximum_page_size(server: Paginated) 
     assert (server.check().state, server.limits) == (State.PASSING, [50, 50, 50])
 
 
+@pytest.mark.thorough
 def test_list_page_size_shrinks_for_a_large_object_and_grows_back_afterwards(server: Paginated) -> None:
     server.sizes = [3 * MIB, *[100] * 200]
     assert server.check().state is State.PASSING
     assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 50, 50, 50]
 
 
+@pytest.mark.thorough
 def test_list_response_above_the_page_size_limit_is_discarded_without_being_parsed(
     server: Paginated, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -105,6 +108,7 @@ def test_object_fetched_by_name_may_be_larger_than_the_size_limit_of_a_list_page
     assert source.evaluator(volumes(namespace="storage", name="a"))().state is State.PASSING
 
 
+@pytest.mark.thorough
 def test_check_fails_if_a_single_object_exceeds_the_size_limit(server: Paginated) -> None:
     server.sizes = [100, 8 * MIB]
     outcome = server.check()

@@ -167,6 +167,7 @@ def test_check_fails_without_connecting_if_it_is_given_cluster_apis_admin_kubeco
     assert (source.evaluator(volumes(secret="homelab-kubeconfig"))().state, source.connections) == (State.FAILING, [])
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("permission", [("delete", "nodes"), ("delete", "pods"), ("list", "secrets")])
 def test_check_fails_after_its_kubeconfig_is_replaced_by_one_with_excessive_permissions(
     source: Source, permission: tuple

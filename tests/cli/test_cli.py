@@ -77,6 +77,7 @@ def test_export_check_passes_after_export_and_fails_after_manual_edit(run: Run, 
     ]
 
 
+@pytest.mark.thorough
 def test_export_never_overwrites_a_hand_written_file(run: Run, folder: Path) -> None:
     mine = folder / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml"
     mine.parent.mkdir(parents=True)

@@ -42,6 +42,7 @@ def doctor(run: Run, cluster: Installation, folder: Path) -> Run:
     return lambda *argv: run("doctor", "--kubeconfig", str(file), *argv)
 
 
+@pytest.mark.thorough
 def test_doctor_passes_complete_installation_and_changes_nothing(doctor: Run, cluster: Installation) -> None:
     with closing(Source()) as workload:
         workload.may.add(("list", "leases"))

@@ -57,6 +57,7 @@ def test_init_without_a_kubeconfig_suggests_an_offline_command_that_works(
     assert SITE.exists()
 
 
+@pytest.mark.thorough
 def test_init_writes_the_json_schema_file_that_the_generated_config_refers_to() -> None:
     Path("site").mkdir()
     assert cli(f"{INIT} --site site/lab.yaml").exit_code == 0
@@ -121,6 +122,7 @@ def test_python_api_builds_no_manifest_from_a_check_with_an_unquoted_negation(bu
     assert not Path("overlay").exists()
 
 
+@pytest.mark.thorough
 def test_quoted_negation_is_exported_with_its_exclamation_mark() -> None:
     configure_check('expression: "! has(object.spec.taints)"')
     assert cli("export").exit_code == 0
@@ -149,6 +151,7 @@ def test_window_written_in_words_fails_export_with_the_accepted_form(window: str
     assert (result.exit_code, hint in result.stderr) == (2, True)
 
 
+@pytest.mark.thorough
 def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(monkeypatch: pytest.MonkeyPatch) -> None:
     configure(checks=[check("object.status.phase == 'Running'")])
     with monkeypatch.context() as patched:
@@ -159,6 +162,7 @@ def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(m
     assert (result.exit_code, "not evaluated" in result.stderr) == (0, False)
 
 
+@pytest.mark.thorough
 def test_export_treats_file_with_an_earlier_releases_header_as_generated_and_updates_it() -> None:
     configure(windows=["sat 22:00 6h"])
     cli("export")

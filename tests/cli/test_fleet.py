@@ -105,6 +105,7 @@ def twins(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Twins]:
     found.close()
 
 
+@pytest.mark.thorough
 def test_status_all_lists_unreadable_cluster_without_affecting_the_others(twins: Twins, run: Run) -> None:
     twins.commit(FIRST)
     result = run("status", "--all", "-o", "json")
@@ -118,6 +119,7 @@ def test_status_all_lists_unreadable_cluster_without_affecting_the_others(twins:
     ]
 
 
+@pytest.mark.thorough
 def test_status_all_reports_cluster_as_unreadable_if_listing_runs_is_forbidden(twins: Twins, run: Run) -> None:
     twins.person.advance(300)
     assert run("status", "--all").stdout.splitlines()[2].split()[:3] == ["default/homelab", "up-to-date", "enforce"]
@@ -126,6 +128,7 @@ def test_status_all_reports_cluster_as_unreadable_if_listing_runs_is_forbidden(t
     assert states(run("status", "--all", "-o", "json").stdout)[1] == ("homelab", "unreadable")
 
 
+@pytest.mark.thorough
 def test_queued_run_is_shown_without_a_warning_and_can_be_stopped(twins: Twins, run: Run) -> None:
     twins.commit(FIRST)
     put(twins.person, queued())

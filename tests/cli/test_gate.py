@@ -35,6 +35,7 @@ def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is
     assert lab.document("status")["gate"]["overrides"] == []
 
 
+@pytest.mark.thorough
 def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab: Enforced) -> None:
     lab.commit(FIRST)
     *healthy, off = lab.outdated(FIRST)
@@ -63,6 +64,7 @@ def test_gate_open_for_one_control_plane_machine_has_no_effect_until_the_provide
     assert lab.outdated(CP) == others
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("other", ["down", "opened"])
 def test_override_that_risks_etcd_quorum_requires_confirmation(lab: Enforced, other: str) -> None:
     lab.commit(CP)

@@ -85,6 +85,7 @@ def test_status_reports_the_gate_as_unverified_if_the_user_lacks_the_permission_
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 
 
+@pytest.mark.thorough
 def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_normal_back_off(
     lab: Enforced,
 ) -> None:
@@ -177,6 +178,7 @@ def test_cli_suggests_the_gate_open_command_instead_of_a_new_run_if_too_many_mac
     assert lab.outdated(FIRST) == [down[1], healthy], "the controller removes one replica per write"
 
 
+@pytest.mark.thorough
 def test_status_does_not_suggest_a_kubectl_command_found_in_the_text_of_a_hold_annotation(lab: Enforced) -> None:
     lab.person.cluster.annotations[HOLD_ANNOTATION] = "kubectl drain is running; wait"
     lab.person.touch(lab.person.cluster)

@@ -41,6 +41,7 @@ def init(run: Run, cluster: Installation, folder: Path) -> Run:
     return lambda *argv: run("init", "--kubeconfig", str(file), *argv)
 
 
+@pytest.mark.thorough
 def test_init_generates_config_from_live_cluster_using_only_reads(
     init: Run, run: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -115,6 +116,7 @@ def test_init_uses_argo_controllers_namespace_for_runs_if_namespace_argo_does_no
     assert load(folder / "rollout.yaml").argo.namespace == "programs"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("image", ["localhost:5000/guards:1.0", f"quay.io/me/guards:v2@sha256:{'a' * 64}"])
 def test_init_writes_the_image_flag_to_the_config_without_a_placeholder_warning(
     run: Run, folder: Path, image: str
@@ -130,6 +132,7 @@ def test_a_malformed_image_is_refused(run: Run, folder: Path, image: str) -> Non
     assert not (folder / "new.yaml").exists()
 
 
+@pytest.mark.thorough
 def test_init_and_export_warn_that_the_default_image_is_a_placeholder(run: Run) -> None:
     assert "placeholder" in run(*FLAGS, "--site", "new.yaml").stderr
     assert "placeholder" in run("export", "--site", "new.yaml").stderr

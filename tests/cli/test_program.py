@@ -61,6 +61,7 @@ def test_suggested_command_omits_empty_arguments() -> None:
     assert cli_hint("submit", "a", "b", "", "-w") == "capi-rollout submit --cluster a --cluster-namespace b -w"
 
 
+@pytest.mark.thorough
 def test_source_and_exported_files_never_suggest_running_python_m_workflows() -> None:
     root = Path(__file__).parents[2]
     files = (*root.glob("guards/**/*.py"), *root.glob("workflows/**/*.py"), *root.glob("overlay/**/*.yaml"))

@@ -60,6 +60,7 @@ def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have
     assert [each["metadata"]["labels"].get("capi-rollout/protect") for each in protected[PERMITS_FILE]] == ["2", None]
 
 
+@pytest.mark.thorough
 def test_export_prints_command_to_delete_leftover_policy_binding_after_protect_is_disabled(
     run: Run, folder: Path
 ) -> None:

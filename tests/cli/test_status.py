@@ -39,6 +39,7 @@ def keep(cluster: Cluster, ledger: LeaseState) -> None:
         )
 
 
+@pytest.mark.thorough
 def test_status_shows_version_change_and_machine_being_replaced(on: Type) -> None:
     result = on("status")
     assert result.exit_code == 0, result.stderr

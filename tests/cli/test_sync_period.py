@@ -78,6 +78,7 @@ def test_sync_period_detection_ignores_the_kubeadm_controller_if_no_cluster_uses
     assert detect([core], ["kubeadm"]) is None
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("args", "path", "value"), [(["--leader-elect"], "args/-", "--sync-period=1m"), ([], "args", ["--sync-period=1m"])]
 )
@@ -93,6 +94,7 @@ def test_doctor_suggests_a_kubectl_patch_that_sets_sync_period_on_the_cluster_ap
     assert json.loads(patch) == [{"op": "add", "path": f"/spec/template/spec/containers/1/{path}", "value": value}]
 
 
+@pytest.mark.thorough
 def test_doctor_suggests_patching_the_core_provider_if_the_capi_operator_owns_the_deployment(
     cli: Run, cluster: Installation
 ) -> None:
@@ -105,6 +107,7 @@ def test_doctor_suggests_patching_the_core_provider_if_the_capi_operator_owns_th
     assert row["next"] == f"kubectl -n programs patch coreprovider cluster-api --type merge -p '{patch}'"
 
 
+@pytest.mark.thorough
 def test_doctor_warns_if_configured_sync_period_is_shorter_than_the_controller_flag(cli: Run, folder: Path) -> None:
     configure(folder, "30s")
     (row,) = warnings(cli)
@@ -123,6 +126,7 @@ def test_doctor_reports_not_checked_if_it_cannot_read_the_sync_period_of_a_clust
     assert ["could not be checked" in row["seen"] for row in warnings(cli)] == [True]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("visible", "seconds"), [(True, 60), (False, 0)])
 def test_init_writes_the_detected_controller_sync_period_into_the_run_parameters(
     cli: Run, cluster: Installation, folder: Path, visible: bool, seconds: int

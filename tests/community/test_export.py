@@ -37,6 +37,7 @@ def configs(objects: dict[str, Any]) -> tuple[Any, Any]:
     return control_plane, objects["TalosConfigTemplate"]["spec"]["template"]["spec"]
 
 
+@pytest.mark.thorough
 def test_switching_to_the_community_provider_changes_api_versions_without_causing_a_rollout(tmp_path: Path) -> None:
     before, after = export(tmp_path, {}), export(tmp_path, COMMUNITY)
     for kind in ("TalosControlPlane", "TalosConfigTemplate"):
@@ -50,6 +51,7 @@ def test_switching_to_the_community_provider_changes_api_versions_without_causin
     assert new == old | {"machineTemplate": {"spec": {"infrastructureRef": reference}}}
 
 
+@pytest.mark.thorough
 def test_image_factory_settings_are_exported_for_each_pool(tmp_path: Path) -> None:
     board = {"overlay": {"name": "rpi_generic", "image": "ghcr.io/siderolabs/sbc-raspberrypi"}, "bootloader": "grub"}
     plain, objects = export(tmp_path, COMMUNITY), export(tmp_path, COMMUNITY, NVME | {"extraKernelArgs": []}, board)
@@ -59,6 +61,7 @@ def test_image_factory_settings_are_exported_for_each_pool(tmp_path: Path) -> No
     assert objects["MachineDeployment"]["spec"]["template"]["spec"]["bootstrap"]["configRef"]["name"] == name
 
 
+@pytest.mark.thorough
 def test_empty_image_factory_settings_are_omitted_from_the_exported_manifests(tmp_path: Path) -> None:
     assert export(tmp_path, COMMUNITY, {"extensions": []}, {}) == export(tmp_path, COMMUNITY)
 

@@ -40,6 +40,7 @@ def test_machine_whose_drain_is_blocked_is_still_reported_as_draining_after_30_m
     assert stages(world, 30 * MINUTE) == {"cp-2": "drain"}
 
 
+@pytest.mark.thorough
 def test_machine_deletion_is_reported_as_waiting_for_etcd_quorum_while_another_member_is_stopped(
     world: Simulation,
 ) -> None:

@@ -143,6 +143,7 @@ def waiting(second: float, minutes: int) -> Snapshot:
     return snapshot(machine("w-1"), machine("w-2"), one, pools=pools, at=after(second))
 
 
+@pytest.mark.thorough
 def test_waiting_for_min_ready_seconds_does_not_time_out() -> None:
     wanted = parameters(workersTimeout="10m")
     verdicts = watch([waiting(s, 30) for s in range(0, 1_800, 60)], wanted, WORKERS)

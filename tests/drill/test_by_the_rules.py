@@ -225,6 +225,7 @@ HEALTHY = {
 }
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", HEALTHY)
 def test_export_accepts_a_hook_that_can_work(tmp_path: Path, name: str) -> None:
     assert export(

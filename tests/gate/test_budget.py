@@ -23,6 +23,7 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
     assert permit_edits.status(cluster)["run"] == "argo/run-1"
 
 
+@pytest.mark.thorough
 def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_replicas():
     cluster = Cluster("w")
     cluster.run(scope="workers").succeeded()
@@ -59,6 +60,7 @@ def test_run_times_out_after_removing_only_one_machine_if_its_replacement_never_
     assert run.sentence[:60] in permit_edits.status(cluster)["message"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("budget", "pools"), [("1", ["a"]), ("2", ["a", "b"])])
 def test_an_unused_permit_counts_as_an_unavailable_machine(budget, pools):
     cluster = Cluster(*"abc", workers=dict.fromkeys("abc", 2))
@@ -128,6 +130,7 @@ def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(d
     assert len(cluster.grants) == 1
 
 
+@pytest.mark.thorough
 def test_unhealthy_etcd_blocks_the_control_plane_rollout_although_all_machines_are_ready():
     cluster = Cluster("cp")
     cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: etcd_faults.stop_etcd(cluster, "cp-3"))

@@ -83,6 +83,7 @@ def test_run_waits_for_storage_to_rebuild_after_each_machine_without_timing_out(
     assert pages(cluster) == []
 
 
+@pytest.mark.thorough
 def test_run_grants_no_permit_and_keeps_waiting_while_a_health_check_fails() -> None:
     cluster = Checked("w")
     cluster.healthy = lambda: False
@@ -91,6 +92,7 @@ def test_run_grants_no_permit_and_keeps_waiting_while_a_health_check_fails() -> 
     assert "docs/storage.md" not in run.log
 
 
+@pytest.mark.thorough
 def test_check_that_is_never_evaluated_does_not_pass() -> None:
     cluster = Cluster("w")
     cluster.run(200, checks=encode([replace(CHECK, stable_seconds=0)]))

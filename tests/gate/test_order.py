@@ -27,6 +27,7 @@ def test_minor_upgrade_under_a_cluster_wide_budget_replaces_the_control_plane_fi
     assert (cluster.removed, cluster.judge.peak) == (CP + W, 1)
 
 
+@pytest.mark.thorough
 def test_rollout_permit_status_message_names_the_machine_whose_removal_is_blocked():
     cluster = Cluster("cp", "w")
     cluster.run(10)

@@ -48,6 +48,7 @@ def test_run_refused_because_too_many_machines_are_down_suggests_the_gate_open_c
     assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
 
 
+@pytest.mark.thorough
 def test_workers_only_run_replaces_no_healthy_worker_while_the_control_plane_is_outdated():
     cluster = Cluster("cp", "w")
     faults.not_ready(cluster, "w-3")
@@ -56,6 +57,7 @@ def test_workers_only_run_replaces_no_healthy_worker_while_the_control_plane_is_
     assert cluster.removed == ["w-3"]
 
 
+@pytest.mark.thorough
 def test_first_permit_of_a_rollout_also_allows_a_pending_scale_down_of_the_pool():
     cluster = Cluster("w", workers={"w": 5})
     cluster.scale("w", 3)
@@ -108,6 +110,7 @@ def test_scaling_an_up_to_date_deployment_needs_no_permit():
     assert (len(cluster.grants), run.logged("unpermitted")) == (3, "")
 
 
+@pytest.mark.thorough
 def test_run_suggests_the_gate_open_command_if_a_missing_worker_deadlocks_a_control_plane_upgrade():
     cluster = Cluster()
     cluster.change("cp", version=NEW)
@@ -135,6 +138,7 @@ def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_
     assert (cluster.removed[0], cluster.judge.peak) == ("w-3", 1)
 
 
+@pytest.mark.thorough
 def test_run_suggests_the_delete_machine_annotation_instead_of_granting_a_powered_off_worker_a_permit():
     cluster = Cluster("w")
     faults.power_loss(cluster, "w-1")
@@ -143,6 +147,7 @@ def test_run_suggests_the_delete_machine_annotation_instead_of_granting_a_powere
     assert cluster.grants == []
 
 
+@pytest.mark.thorough
 def test_broken_worker_gets_no_permit_if_a_healthy_worker_is_annotated_to_be_deleted_first():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-1")
@@ -152,6 +157,7 @@ def test_broken_worker_gets_no_permit_if_a_healthy_worker_is_annotated_to_be_del
     assert cluster.grants == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
 def test_worker_that_the_run_logs_as_next_follows_the_machine_deployments_deletion_order(api):
     cluster = Cluster("w", api=api)
@@ -247,6 +253,7 @@ def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(poo
     assert (len(cluster.reboots), len(cluster.deletes_by_api), cluster.judge.peak) == (1, int(not heals), 1)
 
 
+@pytest.mark.thorough
 def test_run_permits_scaling_an_old_machine_set_to_zero_if_that_set_cannot_create_machines():
     """The old MachineSet cannot recreate the replica, because its version is too new for the control plane."""
     cluster = Cluster()
@@ -298,6 +305,7 @@ def test_run_fails_without_removing_a_broken_worker_that_cannot_be_recreated_yet
     assert cluster.removed == []
 
 
+@pytest.mark.thorough
 def test_run_asks_the_operator_to_delete_a_powered_off_control_plane_machine():
     cluster = Cluster("cp")
     faults.power_loss(cluster, "cp-2")

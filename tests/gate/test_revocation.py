@@ -21,12 +21,14 @@ def cluster():
     return cluster
 
 
+@pytest.mark.thorough
 def test_run_logs_a_command_that_forces_a_retry_while_it_waits_for_a_controller_in_back_off(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
 
 
+@pytest.mark.thorough
 def test_run_succeeds_even_if_a_controller_backs_off_for_longer_than_the_configured_sync_period(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m", syncPeriod="1s")
     run.succeeded()
@@ -52,6 +54,7 @@ REASONS = {
 }
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("reason", REASONS)
 def test_unused_permit_is_revoked_within_seconds_of_a_machine_failure_a_pause_or_a_new_commit(cluster, reason):
     cluster.after(60, REASONS[reason], cluster)
@@ -67,6 +70,7 @@ def test_permit_is_revoked_during_a_workload_api_outage(cluster):
     assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
 
 
+@pytest.mark.thorough
 def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_record(cluster):
     recorded = []
 
@@ -84,6 +88,7 @@ def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_r
     assert recorded == [["a-1"]] * len(recorded) != []
 
 
+@pytest.mark.thorough
 def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluster):
     first = cluster.run(10, scope="workers")
     first.fail_pod()
@@ -158,6 +163,7 @@ def test_next_run_revokes_a_leftover_worker_permit_if_the_control_plane_must_go_
     assert cluster.removed == ["cp-1"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("outcome", ["converged", "refused"])
 def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(cluster, outcome):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)

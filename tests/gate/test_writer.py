@@ -29,6 +29,7 @@ def test_step_without_a_workflow_or_in_watch_mode_grants_no_permit(parameters):
     assert permit_edits.status(cluster) == {}
 
 
+@pytest.mark.thorough
 def test_a_lost_pod_stops_the_rollout_after_the_current_machine():
     cluster = Cluster("cp", "w")
     cluster.run(8)

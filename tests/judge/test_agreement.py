@@ -220,6 +220,7 @@ def test_no_command_accepts_what_another_rejects(
     assert [(each.rule, each.on_control_plane, wrong) for each, wrong in found if wrong] == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("command", FEEDERS)
 @pytest.mark.parametrize("rule", ["kubernetes_too_new", "pinned_component"], ids=["an error", "a warning"])
 def test_the_commits_expose_a_command_that_drops_a_rule(
@@ -257,6 +258,7 @@ def test_a_run_without_talosctl_rejects_what_the_templates_show(enabled: str, ta
     assert "installer" in text
 
 
+@pytest.mark.thorough
 def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> None:
     config = config_file("MetalMachine", "homelab-cp", version="v1.34")
     with pytest.raises(SiteError, match="add version-skew/homelab-cp/version to"):
@@ -265,6 +267,7 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
     assert [each.level for each in report(tmp_path).findings if each.rule in IDS] == ["warning"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "release", sorted(Path(__file__).parents[1].glob("compat/releases/*.json")), ids=lambda each: each.stem
 )

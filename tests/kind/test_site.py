@@ -6,6 +6,8 @@ import re
 import shutil
 from pathlib import Path
 
+import pytest
+
 from ci.cluster import lab
 from ci.cluster.settings import ROOT
 from workflows import export
@@ -21,6 +23,7 @@ def test_example_config_names_the_machine_template_kind_that_the_test_cluster_us
     assert f"kind: {infrastructure.templates}\n" in lab.manifest("talos", cluster.name)
 
 
+@pytest.mark.thorough
 def test_kind_readme_applies_the_crd_file_that_the_export_command_writes(tmp_path: Path) -> None:
     export(load(SITE / "rollout.yaml"), tmp_path)
     page = (SITE.parent / "README.md").read_text()

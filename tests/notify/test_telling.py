@@ -116,6 +116,7 @@ def test_restarted_pod_does_not_resend_delivered_message(inbox: Inbox, tmp_path:
     assert inbox.told()[1:] == [("finished", False, 200)]
 
 
+@pytest.mark.thorough
 def test_budget_violation_sends_one_failure_notification_that_includes_the_pause_command(
     inbox: Inbox, tmp_path: Path
 ) -> None:

@@ -41,6 +41,7 @@ def test_run_whose_process_was_paused_does_not_remediate_based_on_data_read_befo
         assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
 
 
+@pytest.mark.thorough
 def test_safety_checker_flags_a_reboot_that_is_sent_although_another_machine_has_just_died() -> None:
     """Check that the oracle flags a reboot sent just after a peer machine died.
 

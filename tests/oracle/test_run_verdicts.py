@@ -37,6 +37,7 @@ def break_new_control_plane(world: Simulation) -> None:
     world.change(CP, config="broken")
 
 
+@pytest.mark.thorough
 def test_second_run_also_fails_if_the_control_plane_is_still_down_after_the_first_run_failed() -> None:
     world = Simulation(seed=1, timings=LAB)
     break_new_control_plane(world)

@@ -90,6 +90,7 @@ def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
 
 
+@pytest.mark.thorough
 def test_active_run_is_noted_but_plan_stays_feasible() -> None:
     """Check that `plan` notes an active run but stays feasible, because a new run would wait for the lock.
 

@@ -86,6 +86,7 @@ def test_missing_argo_cd_sync_waves_are_a_warning_in_enforce_mode_and_an_error_i
     assert {each.level for each in found.objections if each.rule == "waves"} == {level}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("surge", "feasible"), [(0, True), (1, False)])
 def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int, feasible: bool) -> None:
     text = GATED.replace("maxSurge: 0", f"maxSurge: {surge}")

@@ -68,6 +68,7 @@ def test_changed_patch_is_reported_by_location_without_content(tmp_path: Path) -
     assert "hidden" not in str(found)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("field", "patches"),
     [

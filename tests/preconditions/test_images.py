@@ -121,6 +121,7 @@ def test_image_precondition_also_requires_the_checksum_file_unless_the_image_is_
     assert statuses(metal3(f"{server.url}/os", f"{server.url}/os.sha256", diskFormat="live-iso")) == []
 
 
+@pytest.mark.thorough
 def test_an_oci_url_needs_a_trusted_certificate(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Faulty(TLS)) as secure:
         secure.script = [reply(200)]
@@ -233,6 +234,7 @@ def test_images_precondition_fails_if_a_sidero_server_class_patch_names_a_missin
     assert statuses(objects) == [FAILED]
 
 
+@pytest.mark.thorough
 def test_image_precondition_passes_only_for_images_that_exist_in_a_real_container_registry(
     tmp_path: Path, must_have: Callable[[str], Any]
 ) -> None:

@@ -146,6 +146,7 @@ def aged(days: int, states: str = OLD, *, order: str = "Oldest", apart: int = 30
     return evaluated(replace(poll, snapshot=replace(poll.snapshot, machines=machines)))
 
 
+@pytest.mark.thorough
 def test_data_on_any_worker_that_rounding_can_put_first_holds_the_pool(put):
     """Priorities by age converge, so that after nine months the controller's choice changes by the minute."""
     put("w-3")

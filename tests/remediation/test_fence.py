@@ -48,6 +48,7 @@ def test_workflow_holds_lease_until_report_step_releases_it() -> None:
     assert lease(bench.simulation)["spec"]["holderIdentity"] == ""
 
 
+@pytest.mark.thorough
 def test_lease_is_renewed_during_long_poll_interval() -> None:
     bench = Bench(parameters={"pollInterval": "10m", "maxRemediations": "0"}).roll()
     bench.simulation.plan(WORKER, boot=float("inf"))

@@ -102,6 +102,7 @@ def test_final_safety_check_forbids_a_reboot_if_the_cluster_was_recreated_under_
     assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
 
 
+@pytest.mark.thorough
 def test_safety_invariants_forbid_remediation_that_is_disabled_unjustified_or_aimed_at_the_pods_own_node() -> None:
     assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()

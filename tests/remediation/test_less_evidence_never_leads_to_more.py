@@ -255,6 +255,7 @@ def test_every_action_that_the_remediation_rules_allow_also_passes_the_final_saf
         assert world.violated(order.rung) == ""
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("action", Action)
 @pytest.mark.parametrize(("scope", "allowed"), [(Scope.CONTROL_PLANE, 16), (Scope.WORKERS, 38)])
 def test_final_safety_invariants_accept_every_reboot_or_delete_that_the_remediation_rules_allow(

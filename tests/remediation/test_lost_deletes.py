@@ -50,6 +50,7 @@ def test_machine_delete_is_not_sent_again_if_it_succeeded_but_its_response_was_l
     assert "(proven)" in ending.sentence
 
 
+@pytest.mark.thorough
 def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
     """Check that a delete with unknown outcome is not repeated when the Machine stays, so an operator must decide
     (F-A2, F-A7, F-A18).

@@ -109,6 +109,7 @@ def test_machine_down_before_run_is_not_remediated() -> None:
     assert "[R-before]" in ending.sentence
 
 
+@pytest.mark.thorough
 def test_unreachable_workload_api_blocks_remediation() -> None:
     bench = refused("workers", WORKER, faults.cut_workload)
     assert "[G4]" in bench.text

@@ -67,6 +67,7 @@ def test_reboot_that_talos_refused_does_not_count_against_max_remediations(refus
     assert min(apart(requests)) >= 10
 
 
+@pytest.mark.thorough
 def test_retry_limit_and_delay_for_reboots_that_talos_refused_survive_pod_restarts() -> None:
     """Check that a refused reboot is still tried three times, ten minutes apart, if the pod is killed after each of the
     first two refusals.

@@ -83,6 +83,7 @@ CHANGES: dict[str, tuple[Callable[[Simulation], object], str]] = {
 }
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("lever", "why"), CHANGES.values(), ids=CHANGES)
 def test_remediation_is_deferred_with_a_reason_if_the_cluster_changes_just_before_the_action(
     lever: Callable[[Simulation], object], why: str
@@ -130,6 +131,7 @@ def test_talos_api_is_not_queried_once_the_run_has_decided_to_end(exit: Exit) ->
     assert asks(Verdict(exit, "it is over"), 5, looks=1) == [0]
 
 
+@pytest.mark.thorough
 def test_reboot_is_not_sent_if_it_cannot_first_be_recorded_in_the_lease() -> None:
     """Check that no reboot is sent if recording it in the Lease fails once, and that the next poll tries again."""
     bench = bench_of("workers", heals=True)
@@ -149,6 +151,7 @@ def test_reboot_is_not_sent_if_it_cannot_first_be_recorded_in_the_lease() -> Non
     assert says(bench.text, "not be recorded", "[R-withheld]")
 
 
+@pytest.mark.thorough
 def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_check_fails(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

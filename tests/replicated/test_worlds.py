@@ -51,6 +51,7 @@ def assert_no_violation(scenario: Scenario) -> World:
     return world
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", seeds(3, 24, 300))
 def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
     seed: int,
@@ -79,6 +80,7 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
     assert_no_violation(draw(seed))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", seeds(1, 5, 40))
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history

@@ -34,6 +34,7 @@ def test_rehearse_labels_a_brief_overlap_of_two_down_machines_as_allowed_but_not
     assert "allowed [G3]" not in late.partition("exit code 3")[2]
 
 
+@pytest.mark.thorough
 def test_table_is_redrawn_progressively_on_a_terminal() -> None:
     screen = StringIO()
     play(played("one-by-one"), Console(file=screen, force_terminal=True, width=80, highlight=False), longest=0)
@@ -56,6 +57,7 @@ def test_rehearse_table_fits_in_a_terminal_of_sixty_columns() -> None:
     assert max(len(row) for row, _ in table(played("one-by-one").frames[-1], 60)) <= 60
 
 
+@pytest.mark.thorough
 def test_rehearse_prints_the_kubectl_command_to_pause_the_rollout_on_its_own_line() -> None:
     brake = "    kubectl -n default annotate taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true"
     assert f"{brake} --field-manager=flux-client-side-apply" in text(played("too-late-nodes")).splitlines()

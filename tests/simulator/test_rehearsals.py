@@ -75,6 +75,7 @@ def test_unknown_scenario_error_suggests_the_closest_name() -> None:
         rehearse("second-failur")
 
 
+@pytest.mark.thorough
 def test_rehearsal_prints_plain_to_pipe_colored_to_terminal_and_json_on_request(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

@@ -86,6 +86,7 @@ def test_every_machine_change_is_printed_once() -> None:
     ]
 
 
+@pytest.mark.thorough
 def test_cli_is_throttled_after_too_many_api_requests_and_rollout_progress_lifts_the_throttle() -> None:
     simulation = world("healthy", 3)
     eyes = reader(simulation)

@@ -125,6 +125,7 @@ def test_report_data_does_not_depend_on_the_wording_of_log_lines(
     assert found.model_dump(exclude={"log"}) == expected.model_dump(exclude={"log"})
 
 
+@pytest.mark.thorough
 def test_suggested_commands_survive_truncated_argo_node_messages(tmp_path: Path) -> None:
     workflow = stored(ended("second-failure", tmp_path))
     expected = read_run(workflow).result

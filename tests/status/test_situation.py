@@ -56,6 +56,7 @@ def test_explain_describes_the_pool_that_the_run_covers_even_if_another_pool_is_
     assert f" UTC ({pool}-" in explanation(now).text, "the last progress is the supervised pool's"
 
 
+@pytest.mark.thorough
 def test_explain_shows_no_deadline_for_a_pool_outside_the_scope_of_the_run() -> None:
     simulation = world("converged")
     simulation.change("homelab-cp", version="v1.35.9")

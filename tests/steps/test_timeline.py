@@ -44,6 +44,7 @@ def told(limit: int, said: list[str]) -> list[str]:
     return timeline.text().split("\n")
 
 
+@pytest.mark.thorough
 @given(SAID, st.integers(900, 5_000))
 def test_timeline_stays_within_limit_and_counts_omitted_lines(said: list[str], limit: int) -> None:
     found = told(limit, said)

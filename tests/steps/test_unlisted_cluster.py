@@ -40,6 +40,7 @@ def test_watch_mode_run_for_a_cluster_missing_from_the_config_succeeds_without_c
     assert not list(cluster.all("Lease"))
 
 
+@pytest.mark.thorough
 def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     bench = Bench().roll()
     bench.simulation.at(MINUTE, lambda: faults.power_loss(bench.simulation, f"{WORKERS}-3"))
@@ -48,6 +49,7 @@ def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     assert result.commands
 
 
+@pytest.mark.thorough
 def test_stuck_machine_in_a_cluster_missing_from_the_config_is_notified_but_not_remediated() -> None:
     sent: list[Message] = []
 

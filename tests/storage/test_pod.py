@@ -58,6 +58,7 @@ def workload(tmp_path, monkeypatch):
         yield server
 
 
+@pytest.mark.thorough
 def test_step_that_changes_nothing_writes_its_result_with_only_the_read_only_kubeconfig(workload, capsys):
     assert workload.run(ACCESS) == (Exit.DONE, "")
     (workload.folder / CHANGER / KEY).unlink()

@@ -17,6 +17,7 @@ UP_FOR = timedelta(hours=1)
 MEMBERS = tuple(Member(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)
 
 
+@pytest.mark.thorough
 def test_talos_query_returns_each_machines_hostname_and_version_and_each_etcd_members_status(
     lab: Lab,
 ) -> None:

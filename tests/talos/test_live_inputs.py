@@ -93,6 +93,7 @@ def test_only_patches_that_the_next_machine_may_get_fail(name: str, more: Spec, 
     assert outcomes(tmp_path, strategic(DISK), specs={name: JSON_DISK | more}) == [(Status.FAILED, name)] * fails
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["any", "own"])
 def test_fault_of_a_sidero_object_which_may_be_waived_does_not_hide_that_of_the_pool(name: str, tmp_path: Path) -> None:
     rejects = 'for e; do case $e in --patch=@*) grep -q refused "${e#--patch=@}" && exit 1;; esac; done'

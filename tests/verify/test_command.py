@@ -116,6 +116,7 @@ def test_verify_finds_no_errors_in_this_repositorys_overlay_folder(
     assert (result.exit_code, json.loads(result.stdout)["errors"]) == (0, 0)
 
 
+@pytest.mark.thorough
 def test_since_option_verifies_changes_against_the_given_commit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -36,6 +36,7 @@ def test_a_file_of_your_own_is_still_opened() -> None:
     assert {each.split()[-1] for each in commands({"lab/all.yaml": SURGING, "rollout.yaml": ""})} == {"lab/all.yaml"}
 
 
+@pytest.mark.thorough
 def test_plan_suggests_the_config_file_too() -> None:
     committed(written(Path(), KUSTOMIZED | {"lab/all.yaml": HEADER + CLUSTER, "rollout.yaml": ""}))
     written(Path(), newer("cp", text=HEADER + SURGING))

@@ -101,6 +101,7 @@ def test_hostile_names_cannot_forge_output_lines_or_emit_control_characters(
     assert [line for line in done.stdout.splitlines() if not line.startswith(known[form])] == []
 
 
+@pytest.mark.thorough
 def test_suggested_commands_are_safe_to_paste_despite_hostile_names(
     hostile: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

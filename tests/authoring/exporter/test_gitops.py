@@ -54,6 +54,7 @@ def test_export_adds_its_files_without_changing_user_files(site: Site, gitops: P
     assert all(path.read_text().startswith(HEADER) for path in others)
 
 
+@pytest.mark.thorough
 def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitops: Path) -> None:
     todos = {str(todo.path.relative_to(MANAGEMENT)): todo for todo in export(site, gitops).todos}
 
@@ -134,6 +135,7 @@ def test_a_kustomization_that_cannot_be_read_stops_the_export(text: str, reason:
     assert sorted(gitops.rglob("*")) == before
 
 
+@pytest.mark.thorough
 def test_generated_kustomization_is_updated_when_config_changes(watch_site: Site, tmp_path: Path) -> None:
     """`export` updates the kustomizations that it generated itself, so the user has no manual edits to make."""
     export(watch_site, tmp_path)

@@ -124,6 +124,7 @@ def test_keep_bom_option_reproduces_an_older_export_of_a_patch_file_that_had_a_b
     assert objects(tmp_path) == before
 
 
+@pytest.mark.thorough
 def test_removing_the_byte_order_mark_from_a_patch_file_changes_the_exported_manifests(
     tmp_path: Path,
 ) -> None:
@@ -135,6 +136,7 @@ def test_removing_the_byte_order_mark_from_a_patch_file_changes_the_exported_man
     assert run(tmp_path, "--check")[0] == 0
 
 
+@pytest.mark.thorough
 def test_byte_order_mark_in_patch_file_is_reported_only_on_the_first_export(tmp_path: Path) -> None:
     restored(tmp_path, "bom")
     shutil.rmtree(tmp_path / "overlay")

@@ -170,6 +170,7 @@ def test_every_value_is_set_in_some_phase() -> None:
     assert {name for phase in Phase for name in SAMPLES[phase]} == VALUES.keys()
 
 
+@pytest.mark.thorough
 def test_export_reports_the_warnings(tmp_path: Path) -> None:
     exported = export(written(tmp_path, {BEFORE: [MINE]}, code("return False")), tmp_path, check=True)
     assert any("even with False" in note for note in exported.notes)

@@ -63,6 +63,7 @@ def test_two_installations_share_no_cluster_scoped_name() -> None:
     assert len(names) == len(set(names)) == 4
 
 
+@pytest.mark.thorough
 def test_kustomize_build_of_the_install_overlay_includes_the_cluster_role_for_the_host_check(
     tool: Callable[[str], str], tmp_path: Path
 ) -> None:

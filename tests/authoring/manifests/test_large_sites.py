@@ -72,6 +72,7 @@ def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spr
     assert tuple(resynced) == site.namespaces
 
 
+@pytest.mark.thorough
 def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     site = Site.model_validate(fleet(40, spread=True))
     built, maps = template.build(site), {each["metadata"]["name"]: each for each in settings.config_maps(site)}

@@ -160,6 +160,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
     }
 
 
+@pytest.mark.thorough
 def test_lease_get_and_update_are_limited_to_configured_cluster_names(site: Site, parsed: Any) -> None:
     """Lease access must be limited by name, because other Leases in the namespace may serve another controller's leader
     election.
@@ -182,6 +183,7 @@ def test_lease_get_and_update_are_limited_to_configured_cluster_names(site: Site
     }
 
 
+@pytest.mark.thorough
 def test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster(site: Site, parsed: Any) -> None:
     """A run needs access to both machine kinds while a control plane migrates from one
     infrastructure kind to another.

@@ -3,6 +3,7 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from workflows import sensor
@@ -19,6 +20,7 @@ def assert_restricted(pod: Any, *containers: Any) -> None:
         assert (context["allowPrivilegeEscalation"], context["capabilities"]) == (False, {"drop": ["ALL"]})
 
 
+@pytest.mark.thorough
 def test_containers_of_runs_drills_and_the_backstop_are_restricted(site: Site, tmp_path: Path) -> None:
     file = tmp_path / "hook.py"
     file.write_text(

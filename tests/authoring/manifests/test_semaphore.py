@@ -46,6 +46,7 @@ def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_sus
     assert (config_map["metadata"]["name"], config_map["data"]) == (name, {key: "3"})
 
 
+@pytest.mark.thorough
 def test_no_semaphore_is_exported_without_max_concurrent_clusters() -> None:
     assert not [path for path, text in rendered(site()).items() if "semaphore" in text]
 

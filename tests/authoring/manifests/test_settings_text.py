@@ -92,6 +92,7 @@ default/c1:
     )
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
 def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clusters: list[dict[str, Any]]) -> None:
     before, after = ("".join(rendered(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
@@ -104,6 +105,7 @@ def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clust
     ] * 2
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("separate", [False, True])
 def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_through_a_yaml_alias(
     separate: bool,
@@ -119,6 +121,7 @@ def test_exported_template_omits_the_settings_yaml_anchor_if_the_config_has_no_r
     assert "&settings" not in rendered(watch_site)[FILE]
 
 
+@pytest.mark.thorough
 def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
     site = Site.model_validate(fleet(40, spread=False) | {"soak": "10m"})
     cluster, known = site.clusters[0], values_by_cluster(site)
@@ -132,6 +135,7 @@ def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
     assert first | {"siteValues": ""} == second | {"siteValues": ""}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", range(5))
 def test_settings_exported_as_yaml_give_the_same_run_parameters_as_the_older_json_format(seed: int) -> None:
     query = "up" + "".join(Random(seed).choices(AWKWARD, k=12)).replace("\0", "")

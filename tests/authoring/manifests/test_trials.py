@@ -78,6 +78,7 @@ def test_only_a_drill_calls_a_hook_that_has_opted_in(tmp_path: Path) -> None:
     assert not {"retryStrategy"} & {*in_drill, *in_run}  # Argo would not end a pod that is never scheduled
 
 
+@pytest.mark.thorough
 def test_no_step_that_grants_permits_follows_failed_trials(tmp_path: Path) -> None:
     given = {"afterMachine": [NOTIFY]}
     assert "trials" not in by_name(build(site_with(tmp_path, given)))
@@ -90,6 +91,7 @@ def test_no_step_that_grants_permits_follows_failed_trials(tmp_path: Path) -> No
     assert [step["name"] for step in by_name(build(site))["trials"]["steps"][0] if "continueOn" in step] == ["try"]
 
 
+@pytest.mark.thorough
 def test_drill_has_no_lock_no_label_of_a_run_and_no_credential_that_can_destroy(tmp_path: Path) -> None:
     storage = [{"kind": kind, "disks": "wiped"} for kind in ("rook", "longhorn", "cloudnativepg")]
     site = site_with(tmp_path, {}, storage=storage, remediation={"enabled": True})

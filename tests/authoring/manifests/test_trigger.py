@@ -70,6 +70,7 @@ NAMES = st.from_regex(rf"{PART}(\.{PART}){{0,5}}|[a-z0-9][-a-z0-9]{{26,28}}[a-z0
 WORKFLOW = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 
 
+@pytest.mark.thorough
 @given(
     name=NAMES,
     uid=st.uuids().map(str),

@@ -43,11 +43,13 @@ def test_config_is_invalid_if_two_pools_list_the_same_hooks_in_contradictory_ord
         two_pools(site, "ab", "ba")
 
 
+@pytest.mark.thorough
 def test_config_without_hooks_exports_no_hook_templates_or_fields(site: Site, tmp_path: Path) -> None:
     assert (hooks.templates(site), hooks.workflow_fields(site)) == ([], {})
     assert rendered(Site.load(written(tmp_path, {BEFORE: []}))) == rendered(site)
 
 
+@pytest.mark.thorough
 def test_hooks_do_not_change_exported_cluster_api_objects(site: Site, tmp_path: Path) -> None:
     before, after = rendered(site), rendered(Site.load(written(tmp_path, pool={BEFORE: [NOTIFY]})))
     assert {path.parent.name for path in after if after[path] != before[path]} == {"argo-workflows", "capi-rollout"}
@@ -155,6 +157,7 @@ def test_top_level_run_parameter_error_suggests_moving_it_under_parameters(tmp_p
         Site.load(written(tmp_path, repairAfter="20m"))
 
 
+@pytest.mark.thorough
 def test_export_warns_if_a_hook_uses_a_placeholder_image(tmp_path: Path) -> None:
     code = "@script(image='registry.example.org/kubectl:1')\ndef hook(): pass\n@script()\ndef plain(): pass"
     path = written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN, {"name": "plain", "python": "mine.py:plain"}]}, code)
@@ -169,6 +172,7 @@ def own_manifests(folder: Path, top: Any = None, **keys: Any) -> Site:
     return Site.load(written(folder, top, clusters=[cluster], defaults={}))
 
 
+@pytest.mark.thorough
 def test_pool_config_needs_only_a_name_if_the_clusters_manifests_are_not_generated(tmp_path: Path) -> None:
     storage = {"name": "storage", "soak": "5m", "hooks": {BEFORE: [NOTIFY]}}
     site = own_manifests(tmp_path, workers=[storage], controlPlane={"name": "cp", "hooks": {BEFORE: [DRAIN]}})
@@ -197,6 +201,7 @@ def test_config_is_invalid_if_an_after_machine_hook_needs_the_result_of_a_missin
         hooks.templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
 
 
+@pytest.mark.thorough
 def test_with_hooks_method_takes_the_control_plane_of_a_cluster_that_lists_no_pools(tmp_path: Path) -> None:
     infrastructure = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
     clusters = [{"name": "homelab", "infrastructure": infrastructure}]

@@ -84,6 +84,7 @@ def test_repeated_events_of_one_in_place_update_count_as_a_single_removal() -> N
     assert verdict.violations() == ["unpermitted: w", "budget: 2 machines were down at once"]
 
 
+@pytest.mark.thorough
 def test_helper_that_detects_rollout_violations_does_not_import_the_code_under_test() -> None:
     code = "import sys, tests.cluster.gate.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=Path(__file__).parents[3])

@@ -128,6 +128,7 @@ def test_config_patch_values_compare_equal_exactly_when_their_json_is_equal(one:
     assert (differences(patch(one), patch(other)) == []) is (canonical(one) == canonical(other))
 
 
+@pytest.mark.thorough
 @given(one=st.lists(JSON, max_size=3), other=st.lists(JSON, max_size=3))
 def test_patch_lists_are_compared_in_order(one: list[Any], other: list[Any]) -> None:
     def spec(values: list[Any]) -> dict[str, Any]:
@@ -136,6 +137,7 @@ def test_patch_lists_are_compared_in_order(one: list[Any], other: list[Any]) -> 
     assert (differences(spec(one), spec(other)) == []) is (canonical(one) == canonical(other))
 
 
+@pytest.mark.thorough
 @given(spec=st.dictionaries(st.sampled_from(["configPatches", "hostname", "imageFactory", "data"]), JSON))
 def test_fingerprints_contain_no_configuration_values(spec: dict[str, Any]) -> None:
     found = talos_fingerprints({**spec, "data": "SECRET", "strategicPatches": ["SECRET"]})

@@ -172,6 +172,7 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
     assert again.outcome.generations == generations
 
 
+@pytest.mark.thorough
 def test_duration_estimates_are_dropped_first_when_the_state_does_not_fit_into_the_lease() -> None:
     """Check that near the Lease's size limit the estimated replacement durations are omitted, and the rest of the state
     stays intact.
@@ -221,6 +222,7 @@ def test_lease_stores_the_justification_of_only_the_last_ten_remediation_actions
     assert [bool(act.why) for act in read(written(ledger)).acts] == [False] * 2 + [True] * 10
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
 def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annotations(scope: str) -> None:
     """Check that machines outside the run's scope take no space in the Lease.
@@ -242,6 +244,7 @@ def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annota
     assert not again.forgetful
 
 
+@pytest.mark.thorough
 def test_run_state_fits_in_lease_annotations_with_thousands_of_machine_changes_or_notifications() -> None:
     before = advance(RunState(started_at=NOON), snapshot(), parameters()).memory
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))

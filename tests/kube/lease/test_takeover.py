@@ -117,6 +117,7 @@ def test_restarted_pod_does_not_recreate_the_runs_lease_after_it_was_deleted() -
     assert world.find("Lease", LEASE_NAME) is None, "an empty one would be a new budget"
 
 
+@pytest.mark.thorough
 def test_workers_step_does_not_recreate_a_lease_that_was_deleted_after_the_control_plane_step() -> None:
     """Check that the workers step does not recreate a Lease, with this run's remediation records, that was deleted
     after the control-plane step.
