@@ -16,10 +16,10 @@ import typer.testing
 from hypothesis import HealthCheck, settings
 
 from ci.cluster import network
-from tests.kube.api.canary import leaks
-from tests.kube.api.eavesdrop import Ears
+from tests.support.api.canary import leaks
+from tests.support.api.eavesdrop import Ears
 
-pytest_plugins = ["tests.selection"]
+pytest_plugins = ["tests.support.selection"]
 
 
 WATCHED = frozenset(("api", "lease", "talos", "remediation", "simulator", "signals"))

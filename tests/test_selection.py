@@ -19,7 +19,7 @@ def test_on_a_cluster(): pass
 def test_the_summary(processes: str, pytester: pytest.Pytester, pytestconfig: pytest.Config) -> None:
     paths = f"testpaths = test_the_summary.py\npythonpath = {pytestconfig.rootpath}"
     pytester.makeini(f"[pytest]\n{paths}\nmarkers =\n thorough\n cluster")
-    pytester.makeconftest('pytest_plugins = ["tests.selection"]')
+    pytester.makeconftest('pytest_plugins = ["tests.support.selection"]')
     pytester.makepyfile(TESTS)
     result = pytester.runpytest_subprocess("-n", processes)
     result.stdout.fnmatch_lines(["* 1 *: scripts/test --cluster", "* 1 *: scripts/test --thorough", "* 1 *no helm"])

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import report
+from tests.support.verify.trees import report
 from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree, load

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from guards.shared.hooks import VALUES
-from tests.authoring.hooked import EXAMPLE, MINE, NOTIFY, written
+from tests.support.export.hooked import EXAMPLE, MINE, NOTIFY, written
 from workflows import SiteError, run_hook
 
 pytestmark = pytest.mark.thorough

@@ -10,7 +10,7 @@ from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encod
 from tests.bench.homelab import homelab
 from tests.bench.management import Management
 from tests.bench.table import ROOT, Row, Sizes
-from tests.kube.api.faulty import Faulty, reply
+from tests.support.api.faulty import Faulty, reply
 
 REMEDIATION = ("guards.runner.remediator", "guards.talos.client")
 HEALTHY = "object.status.robustness == 'healthy' && object.status.conditions.all(c, c.status == 'True')"

@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 from tests.bench.homelab import MACHINES, homelab
 from tests.bench.management import Management
 from tests.bench.table import ROOT, Row, Sizes
-from tests.kube.served import Objects
+from tests.support.kube.served import Objects
 
 
 def fleet(sizes: Sizes) -> Iterator[Row]:

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from tests.kube import wire
-from tests.kube.served import CAPI, METAL, Objects
+from tests.support.kube import wire
+from tests.support.kube.served import CAPI, METAL, Objects
 
 CONTROL_PLANES = 3
 MACHINES, SETS, DEPLOYMENTS = (

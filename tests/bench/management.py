@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from tests.kube.api.faulty import Reply, Request, reply
-from tests.kube.served import Objects, Served
+from tests.support.api.faulty import Reply, Request, reply
+from tests.support.kube.served import Objects, Served
 
 STREAM = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\r\n"
 

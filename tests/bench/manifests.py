@@ -5,7 +5,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.bench.table import Row, Sizes, python
-from tests.verify.trees import CLUSTER, application, flux, written
+from tests.support.verify.trees import CLUSTER, application, flux, written
 
 Files = dict[str, str]
 MACHINES = {"lab/all.yaml": CLUSTER, "flux/lab.yaml": flux("lab", "./lab")}

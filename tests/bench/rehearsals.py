@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from tests.bench.table import Row, Sizes, computed
-from tests.simulator.storms import busiest, lists_in_a_storm
+from tests.support.simulator.storms import busiest, lists_in_a_storm
 from workflows.rehearse.play import rehearse
 
 

@@ -3,7 +3,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.checks.sources import Source
+from tests.support.checks.sources import Source
 
 
 @pytest.fixture

@@ -11,11 +11,11 @@ import yaml
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.checks.sources import KEY, Source, b64, listing, volume
-from tests.cli.conftest import ROOT
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.installation import Installation
-from tests.kube.api.faulty import Faulty, failure, reply
+from tests.support.api.faulty import Faulty, failure, reply
+from tests.support.checks.sources import KEY, Source, b64, listing, volume
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import ROOT
+from tests.support.cli.installation import Installation
 from workflows.cli import app
 from workflows.site import load
 

@@ -9,8 +9,8 @@ import pytest
 from guards.checks.heartbeats import HeartbeatMonitor, read_lease
 from guards.core.heartbeats import NodeLease, Pulse, estimated
 from guards.kube.errors import Unreachable
-from tests.core.builders import NOON, after
-from tests.gate.kubelets import lease
+from tests.support.core.builders import NOON, after
+from tests.support.rollouts.kubelets import lease
 
 
 @dataclass

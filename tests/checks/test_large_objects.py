@@ -10,8 +10,8 @@ import pytest
 
 from guards.checks.outcome import Outcome, State
 from guards.kube.api import answers
-from tests.checks.sources import Source, listing, volume, volumes
-from tests.kube.api.faulty import Reply, Request, reply
+from tests.support.api.faulty import Reply, Request, reply
+from tests.support.checks.sources import Source, listing, volume, volumes
 
 KIB, MIB = 1024, 1024 * 1024
 ETCD_LIMIT = 1536 * KIB

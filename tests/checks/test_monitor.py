@@ -6,7 +6,7 @@ from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
 from guards.shared.check_specs import Check, PrometheusCheck
 from tests.checks.test_expressions import NOW
-from tests.kube.served import StandingClock
+from tests.support.kube.served import StandingClock
 
 SLOW, QUICK = (Check(name, 0, PrometheusCheck("http://prometheus", name)) for name in ("slow", "quick"))
 PASS = Outcome(State.PASSING, "")

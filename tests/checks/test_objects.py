@@ -9,9 +9,9 @@ import pytest
 from guards.checks.credentials import mounted
 from guards.checks.outcome import State
 from guards.shared.check_specs import ObjectCheck
-from tests.checks.sources import KEY, KUBECONFIGS, TOKEN, Source, b64, listing, volume, volumes
-from tests.kube.api.faulty import Faulty, failure, reply, reset
-from tests.talos.pki import Authority
+from tests.support.api.faulty import Faulty, failure, reply, reset
+from tests.support.checks.sources import KEY, KUBECONFIGS, TOKEN, Source, b64, listing, volume, volumes
+from tests.support.talos.pki import Authority
 
 
 def test_check_passes_only_if_every_object_on_every_page_of_the_list_passes(source: Source) -> None:

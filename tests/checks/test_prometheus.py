@@ -10,8 +10,8 @@ from guards.checks import prometheus
 from guards.checks.outcome import State
 from guards.kube.api.transport import Response
 from guards.shared.check_specs import PrometheusCheck, decode
-from tests.checks.sources import AUTHORITY, TOKEN, Source
-from tests.kube.api.faulty import reply
+from tests.support.api.faulty import reply
+from tests.support.checks.sources import AUTHORITY, TOKEN, Source
 
 
 def vector(*values: str) -> dict:

@@ -14,9 +14,9 @@ from guards.checks import prometheus
 from guards.checks.outcome import Outcome, State
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
-from tests.checks.sources import AUTHORITY
 from tests.checks.test_recipes import CHECKS
-from tests.kube.api.faulty import Faulty, reply
+from tests.support.api.faulty import Faulty, reply
+from tests.support.checks.sources import AUTHORITY
 
 pytestmark = pytest.mark.thorough
 

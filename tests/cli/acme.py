@@ -57,7 +57,7 @@ def renamed(text: str, *, back: bool = False) -> str:
 
 def serve_as_acme(server: Any, folder: Path) -> None:
     """Serve the simulated TalosControlPlane as an AcmeControlPlane, and no TalosControlPlane at all."""
-    from tests.cli.fakeapi import kubeconfig, not_found
+    from tests.support.cli.fakeapi import kubeconfig, not_found
 
     answer = server.answer
 
@@ -84,7 +84,7 @@ def run(*argv: str) -> dict[str, Any]:
 
 def installed(folder: Path) -> dict[str, Any]:
     from guards.simulator import faults
-    from tests.cli.installation import Installation
+    from tests.support.cli.installation import Installation
     from workflows.site import load
 
     run("init", "--cluster", "homelab", "--machines", "v1alpha3/MetalMachine", "--provider", "acme", "--site", "a.yaml")
@@ -100,8 +100,8 @@ def installed(folder: Path) -> dict[str, Any]:
 
 
 def rolling(folder: Path) -> dict[str, Any]:
-    from tests.cli.simulated import Cluster
-    from tests.status.world import world
+    from tests.support.cli.simulated import Cluster
+    from tests.support.status.world import world
 
     server = Cluster(world("healthy", 3))
     server.works = lambda: True  # freezes the simulated time
@@ -113,7 +113,7 @@ def rolling(folder: Path) -> dict[str, Any]:
 
 
 def in_git(folder: Path) -> dict[str, Any]:
-    from tests.verify.trees import CLUSTER, committed, written
+    from tests.support.verify.trees import CLUSTER, committed, written
 
     del os.environ["KUBECONFIG"]
     committed(written(folder, {"all.yaml": renamed(CLUSTER)}))

@@ -16,10 +16,10 @@ from guards.kube.argo.suspensions import approved, node_for
 from guards.output.journal import Journal
 from guards.simulator import faults
 from guards.steps import Environment, run_step
-from tests.cli.conftest import ROOT
-from tests.cli.enforced import FIRST, Enforced
-from tests.gate.watched import inputs
-from tests.status.world import RUN, node, parameters, put, run
+from tests.support.cli.enforced import FIRST, Enforced
+from tests.support.cli.fixtures import ROOT
+from tests.support.rollouts.watched import inputs
+from tests.support.status.world import RUN, node, parameters, put, run
 from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough

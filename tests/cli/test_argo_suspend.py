@@ -5,10 +5,10 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.argo.suspensions import approved
-from tests.cli.enforced import FIRST, Enforced
-from tests.cli.guarded import set_spec, workflow
 from tests.cli.test_approve import suspend as wait_for_approval
-from tests.status.world import RUN, supervised
+from tests.support.cli.enforced import FIRST, Enforced
+from tests.support.cli.guarded import set_spec, workflow
+from tests.support.status.world import RUN, supervised
 from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough

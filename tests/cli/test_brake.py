@@ -11,10 +11,10 @@ from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from guards.shared.naming import PAUSED_ANNOTATION
-from tests.cli.conftest import Run
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.simulated import Cluster
-from tests.status.world import Person
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import Run
+from tests.support.cli.simulated import Cluster
+from tests.support.status.world import Person
 
 pytestmark = pytest.mark.thorough
 

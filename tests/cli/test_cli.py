@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from guards.parameters import ASKED
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import FakeApi
+from tests.support.cli.fakeapi import FakeApi
+from tests.support.cli.fixtures import ROOT, Run
 
 COMMANDS = ("init", "connect", "export", "submit", "plan", "rehearse", "verify", "doctor", "drill", "gate")
 

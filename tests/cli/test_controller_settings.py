@@ -11,9 +11,9 @@ import pytest
 import yaml
 
 from guards.exits import Exit
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import FakeApi, kubeconfig, status
-from tests.cli.installation import Document, Installation
+from tests.support.cli.fakeapi import FakeApi, kubeconfig, status
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Document, Installation
 from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
 from workflows.manifests import backstop
 from workflows.site import load

@@ -14,11 +14,11 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.shared.naming import run_metadata
-from tests.checks.sources import Source
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import kubeconfig, not_found, status
-from tests.cli.installation import Installation
-from tests.talos.pki import Authority, talosconfig
+from tests.support.checks.sources import Source
+from tests.support.cli.fakeapi import kubeconfig, not_found, status
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Installation
+from tests.support.talos.pki import Authority, talosconfig
 from workflows.doctor.catalogue import CHECKS
 from workflows.site import load
 

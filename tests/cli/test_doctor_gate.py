@@ -8,11 +8,11 @@ import pytest
 
 from guards.simulator import faults
 from tests.cli import test_doctor
-from tests.cli.conftest import Run
-from tests.cli.fakeapi import not_found, status
-from tests.cli.installation import READY, Installation
 from tests.cli.test_doctor import Change, image
-from tests.support import permit_edits
+from tests.support.cli.fakeapi import not_found, status
+from tests.support.cli.fixtures import Run
+from tests.support.cli.installation import READY, Installation
+from tests.support.simulator import permit_edits
 
 pytestmark = pytest.mark.thorough
 cluster, doctor = test_doctor.cluster, test_doctor.doctor

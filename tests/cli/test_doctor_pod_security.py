@@ -8,9 +8,9 @@ import pytest
 import yaml
 
 from ci.cluster.argo import EXECUTOR
-from tests.cli.conftest import ROOT, Run
-from tests.cli.installation import Document, Installation
 from tests.cli.test_controller_settings import check, configure
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Document, Installation
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough

@@ -13,14 +13,14 @@ import pytest
 import yaml
 
 from guards.shared.naming import PAUSED_ANNOTATION
-from tests.cli.conftest import ROOT, Run
-from tests.cli.enforced import CP, FIRST, SECOND, Enforced
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.guarded import apply, supervise
-from tests.cli.installation import Installation
 from tests.cli.test_fleet import configure, states
-from tests.status.world import RUN
-from tests.support import permit_edits
+from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.guarded import apply, supervise
+from tests.support.cli.installation import Installation
+from tests.support.simulator import permit_edits
+from tests.support.status.world import RUN
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough

@@ -10,11 +10,11 @@ import pytest
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.permits import LAGGING
 from guards.simulator import faults
-from tests.cli.enforced import CP, FIRST, SECOND, Enforced
-from tests.cli.guarded import CHECKS, apply, supervise
-from tests.status.ended import finish
-from tests.status.world import RUN, put, run
-from tests.support import extra_faults, permit_edits
+from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.support.cli.guarded import CHECKS, apply, supervise
+from tests.support.simulator import extra_faults, permit_edits
+from tests.support.status.ended import finish
+from tests.support.status.world import RUN, put, run
 from workflows.live.mode import Liveness, Proof
 
 pytestmark = pytest.mark.thorough

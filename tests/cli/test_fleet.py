@@ -11,12 +11,12 @@ import pytest
 import yaml
 
 from guards.kube.access import WORKFLOW
-from tests.authoring.fleets import METAL
-from tests.cli.conftest import Run
-from tests.cli.enforced import FIRST, Enforced
-from tests.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, status
 from tests.kube.argo.test_queue import queued
-from tests.status.world import node, put, run
+from tests.support.cli.enforced import FIRST, Enforced
+from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, status
+from tests.support.cli.fixtures import Run
+from tests.support.export.fleets import METAL
+from tests.support.status.world import node, put, run
 
 DONE = run("Succeeded", node("workers", "Succeeded", summary="rolled"), node("report", "Succeeded"))["status"]
 REFUSED = run("Failed", node("report", "Failed", "main: Error (exit code 3): refused: paused"))["status"]

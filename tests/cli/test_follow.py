@@ -17,8 +17,8 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.errors import Unreachable
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
+from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
+from tests.support.cli.fixtures import ROOT, Run
 from workflows.live.outcome import Follower, result_of
 
 LOCK = "Waiting for capi-rollout/Mutex/default/homelab lock. Lock status: 0/1"

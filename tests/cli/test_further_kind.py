@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.cli.conftest import ROOT
+from tests.support.cli.fixtures import ROOT
 
 pytestmark = pytest.mark.thorough
 KIND = "AcmeControlPlane"

@@ -5,9 +5,9 @@ from click.testing import Result
 
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION
 from guards.simulator import faults
-from tests.cli.enforced import CP, FIRST, SECOND, Enforced
-from tests.status.world import RUN, supervised
-from tests.support import permit_edits
+from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.support.simulator import permit_edits
+from tests.support.status.world import RUN, supervised
 from workflows.terminal.person import whoami
 
 HOURS = 3 * 3600

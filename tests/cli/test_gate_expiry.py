@@ -5,10 +5,10 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.kube.errors import Invalid
-from tests.cli.enforced import CP, FIRST, Enforced
-from tests.cli.guarded import supervise
 from tests.cli.test_gate import HOURS, open_gate
-from tests.support import permit_edits
+from tests.support.cli.enforced import CP, FIRST, Enforced
+from tests.support.cli.guarded import supervise
+from tests.support.simulator import permit_edits
 from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
 
 pytestmark = pytest.mark.thorough

@@ -6,10 +6,10 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.scenarios import NEW_VERSION
-from tests.cli.enforced import CP, FIRST, SECOND, Enforced
-from tests.cli.guarded import supervise
-from tests.status.world import RUN, supervised
-from tests.support import extra_faults, permit_edits
+from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
+from tests.support.cli.guarded import supervise
+from tests.support.simulator import extra_faults, permit_edits
+from tests.support.status.world import RUN, supervised
 
 pytestmark = pytest.mark.thorough
 

@@ -9,10 +9,10 @@ import pytest
 
 from guards.kube.api.clock import ServerClock
 from guards.shared.workload_access import KUBECONFIGS, connected_key
-from tests.checks.sources import KEY, TOKEN, Source, b64
-from tests.cli.enforced import FIRST, Enforced, commands_in
-from tests.gate.kubelets import lease
-from tests.kube.api.faulty import failure, reply
+from tests.support.api.faulty import failure, reply
+from tests.support.checks.sources import KEY, TOKEN, Source, b64
+from tests.support.cli.enforced import FIRST, Enforced, commands_in
+from tests.support.rollouts.kubelets import lease
 
 pytestmark = pytest.mark.thorough
 DEAD = "apps-1"

@@ -7,13 +7,13 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, PAUSED_ANNOTATION
 from guards.simulator import faults
-from tests.cli.enforced import CP, FIRST, SECOND, Enforced, commands_in
-from tests.cli.fakeapi import status
-from tests.cli.guarded import apply
-from tests.cli.simulated import TEMPLATE
 from tests.status.test_screens import SCHEMA
-from tests.status.world import RUN, supervised
-from tests.support import permit_edits
+from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced, commands_in
+from tests.support.cli.fakeapi import status
+from tests.support.cli.guarded import apply
+from tests.support.cli.simulated import TEMPLATE
+from tests.support.simulator import permit_edits
+from tests.support.status.world import RUN, supervised
 
 SUBMIT = "capi-rollout submit --cluster homelab"
 VERBS = ("status", "explain", "plan")

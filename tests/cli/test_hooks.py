@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, written
-from tests.cli.conftest import Run
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.installation import Installation
-from tests.verify.trees import committed
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import Run
+from tests.support.cli.installation import Installation
+from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
+from tests.support.verify.trees import committed
 from workflows import Site
 
 pytestmark = pytest.mark.thorough

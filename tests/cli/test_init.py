@@ -11,9 +11,9 @@ import yaml
 
 from ci.cluster.settings import pins
 from guards.exits import Exit
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import kubeconfig, not_found, status
-from tests.cli.installation import Installation
+from tests.support.cli.fakeapi import kubeconfig, not_found, status
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Installation
 from workflows.init import register
 from workflows.site import load
 

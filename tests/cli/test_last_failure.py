@@ -7,11 +7,11 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.simulator import faults, wire_machines
-from tests.cli.enforced import FIRST, Enforced
-from tests.cli.guarded import apply
-from tests.status.ended import finish
-from tests.status.world import RUN, node, put, run
-from tests.support import extra_faults
+from tests.support.cli.enforced import FIRST, Enforced
+from tests.support.cli.guarded import apply
+from tests.support.simulator import extra_faults
+from tests.support.status.ended import finish
+from tests.support.status.world import RUN, node, put, run
 
 pytestmark = pytest.mark.thorough
 TALOSCTL = {"preconditions": "talosctl"}

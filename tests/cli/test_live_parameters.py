@@ -5,10 +5,10 @@ import json
 import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
-from tests.cli.enforced import FIRST, Enforced
-from tests.cli.guarded import apply, supervise
-from tests.status.world import RUN, parameters, run
-from tests.support import permit_edits
+from tests.support.cli.enforced import FIRST, Enforced
+from tests.support.cli.guarded import apply, supervise
+from tests.support.simulator import permit_edits
+from tests.support.status.world import RUN, parameters, run
 from workflows.live.run import read_run
 from workflows.live.situation import _parameters
 

@@ -8,10 +8,10 @@ import pytest
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.simulated import Cluster
-from tests.status.world import world
-from tests.verify.trees import CLUSTER, KUSTOMIZED, committed, written
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.simulated import Cluster
+from tests.support.status.world import world
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, written
 from workflows.cli import app
 
 Type = Callable[..., Result]

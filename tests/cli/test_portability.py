@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.conftest import ROOT
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.installation import Installation
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import ROOT
+from tests.support.cli.installation import Installation
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough

@@ -11,7 +11,7 @@ from guards import __version__
 from guards.core.verdict import Finding
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import GATE_LIVE
-from tests.cli.conftest import Run
+from tests.support.cli.fixtures import Run
 from workflows.__main__ import main
 from workflows.cli import app
 from workflows.live.advice import split_commands

@@ -12,10 +12,10 @@ import pytest
 import yaml
 
 from tests.cli import test_doctor
-from tests.cli.conftest import ROOT, Run
-from tests.cli.installation import Installation
 from tests.cli.test_doctor import Change
 from tests.cli.test_doctor_gate import BINDING, STATUS, problems, reply
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Installation
 from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
 from workflows.site import Site, SiteError, load
 

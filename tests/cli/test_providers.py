@@ -10,10 +10,10 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.capi.control_planes import registry
-from tests.cli.conftest import Run
-from tests.cli.fakeapi import kubeconfig, status
-from tests.cli.installation import Installation
 from tests.cli.test_init import CLUSTERS, DEPLOYMENTS, edit, printed_edits
+from tests.support.cli.fakeapi import kubeconfig, status
+from tests.support.cli.fixtures import Run
+from tests.support.cli.installation import Installation
 from workflows.init import advice
 from workflows.site import load
 

@@ -11,9 +11,9 @@ from typer.testing import CliRunner
 from guards.exits import Exit
 from guards.simulator.catalogue import FAULTS
 from guards.simulator.wire_machines import CANARY
-from tests.cli.conftest import Run
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.simulated import TEMPLATE, Cluster
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import Run
+from tests.support.cli.simulated import TEMPLATE, Cluster
 from workflows.cli import app
 from workflows.rehearse.blueprint import Blueprint
 

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 from guards.simulator import faults
-from tests.cli.conftest import Run
-from tests.cli.enforced import FIRST, SECOND, Enforced, commands_in
-from tests.cli.fakeapi import status
-from tests.cli.guarded import CHECKS, SEEN, apply, supervise
 from tests.cli.test_fleet import configure, states
 from tests.status.test_screens import SCHEMA
-from tests.status.world import RUN
-from tests.support import permit_edits
+from tests.support.cli.enforced import FIRST, SECOND, Enforced, commands_in
+from tests.support.cli.fakeapi import status
+from tests.support.cli.fixtures import Run
+from tests.support.cli.guarded import CHECKS, SEEN, apply, supervise
+from tests.support.simulator import permit_edits
+from tests.support.status.world import RUN
 from workflows.live.document import Status
 from workflows.status.follow import changes
 

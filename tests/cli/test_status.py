@@ -16,9 +16,9 @@ from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.lease.annotations import annotations
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.simulated import Cluster
-from tests.status.world import node, put, run
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.simulated import Cluster
+from tests.support.status.world import node, put, run
 from workflows.cli import app
 
 Type = Callable[..., Result]

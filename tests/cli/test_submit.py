@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.cli.conftest import Run
-from tests.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, not_found, status
+from tests.support.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, not_found, status
+from tests.support.cli.fixtures import Run
 from workflows.terminal.person import whoami
 
 

@@ -12,9 +12,9 @@ import pytest
 from hera.shared import global_config
 from hera.workflows import WorkflowsService
 
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, status
 from tests.cli.test_follow import BREACH, DONE, NAME, PENDING, SENTENCE, state
+from tests.support.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, status
+from tests.support.cli.fixtures import ROOT, Run
 from workflows import MaybeSubmitted, RunError, RunResult, Site, StillRunning, hera_workflow, submit, wait
 from workflows.submission.argo_server import service_from
 

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from guards.flags import read_parameters
-from tests.cli.conftest import ROOT, Run
-from tests.cli.fakeapi import kubeconfig, status
-from tests.cli.installation import Installation
+from tests.support.cli.fakeapi import kubeconfig, status
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Installation
 from workflows.doctor.checks.sync_period import detect
 from workflows.site import SiteError, load
 

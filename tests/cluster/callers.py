@@ -16,7 +16,7 @@ from guards.talos.client import TalosClient
 from tests.cluster.credentials import talosconfig
 from tests.cluster.management import Management, Object, wait_for
 from tests.cluster.remediating import fault
-from tests.talos import pki
+from tests.support.talos import pki
 
 OPERATOR = "os:operator"
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 import yaml
 
 from tests.cluster.management import Management
-from tests.talos import pki
+from tests.support.talos import pki
 
 DAY = timedelta(days=1)
 

@@ -25,8 +25,8 @@ from guards.storage.volumes import local_volumes
 from tests.cluster.management import wait_for
 from tests.cluster.private_api import issuing_tokens, private_api
 from tests.cluster.test_hosts import schemaless
-from tests.connect.clusters import item, machine_and_node, registered
-from tests.connect.sites import SCALE, check, config, hooks
+from tests.support.connect.clusters import item, machine_and_node, registered
+from tests.support.connect.sites import SCALE, check, config, hooks
 from workflows.cli import app
 from workflows.connect.accounts import READER, accounts_of
 from workflows.connect.objects import WORKLOAD

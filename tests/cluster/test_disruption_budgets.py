@@ -17,8 +17,8 @@ from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe
 from guards.probes.context import Context, Tools
 from tests.cluster.management import Management, wait_for
-from tests.core.builders import old, parameters, pool, snapshot
-from tests.preconditions.workers import Stored, stored
+from tests.support.core.builders import old, parameters, pool, snapshot
+from tests.support.probes.workers import Stored, stored
 
 pytestmark = pytest.mark.cluster("capi")
 

@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from ci.cluster.settings import pins
-from tests.authoring.schemas import problems, strict
 from tests.cluster.management import ROOT
+from tests.support.export.schemas import problems, strict
 from workflows.exporter.overlay import rendered
 from workflows.site import Site, load
 

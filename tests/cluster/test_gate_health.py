@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE
-from tests.authoring.lua import health
 from tests.cluster.gate.lab import CP, WEB
 from tests.cluster.gate.provision import provisioned
 from tests.cluster.management import Management, wait_for
+from tests.support.export.lua import health
 from workflows.manifests.admission.health import checks
 from workflows.site import load
 

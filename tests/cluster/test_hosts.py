@@ -37,8 +37,8 @@ from tests.cluster.admission import path_of, until
 from tests.cluster.api import Object
 from tests.cluster.community import STRICT, TALOS_KINDS, Lab, crds_in
 from tests.cluster.test_community import Modules, management
-from tests.hosts.cases import CASES, Case
-from tests.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
+from tests.support.hosts.cases import CASES, Case
+from tests.support.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
 from workflows.doctor.collect import _denied
 from workflows.manifests import rbac
 from workflows.manifests.metadata import RUNNER

@@ -25,7 +25,7 @@ from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab
 from tests.cluster.gate.provision import without_installation
 from tests.cluster.gate.test_protection import whoami
 from tests.cluster.management import LONGEST, ROOT, Management, Run, wait_for
-from tests.image import registry
+from tests.support import registry
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep, pytest.mark.timeout(2400)]
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.authoring.encrypted import encrypted
 from tests.cluster.management import ROOT, Management, Object
+from tests.support.export.encrypted import encrypted
 from workflows.site import load
 
 pytestmark = pytest.mark.cluster("capi")

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from guards.shared.naming import UPDATE_IN_PROGRESS
-from tests.authoring.fleets import fleet
 from tests.cluster.large_site import Server, exported
 from tests.cluster.private_api import private_api
+from tests.support.export.fleets import fleet
 from workflows.site import Site
 
 pytestmark = [pytest.mark.cluster("api"), pytest.mark.deep]

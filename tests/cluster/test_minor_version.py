@@ -14,10 +14,10 @@ import pytest
 
 from ci.cluster.record import cleaned
 from ci.cluster.settings import pins
-from tests.authoring.lua import health
 from tests.cluster.labs import roll
 from tests.cluster.management import ROOT, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
+from tests.support.export.lua import health
 from workflows.manifests.argocd import MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE_HEALTH
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

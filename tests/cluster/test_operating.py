@@ -17,7 +17,7 @@ from tests.cluster.labs import newer, ready, roll, roll_and_submit
 from tests.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.cluster.recording import Recording, is_ready, recording
 from tests.cluster.remediating import annotate, born_late, machines, note
-from tests.core import builders
+from tests.support.core import builders
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

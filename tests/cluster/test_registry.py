@@ -10,7 +10,7 @@ from ci.image import debian
 from ci.image.__main__ import push
 from ci.image.build import build_for
 from tests.cluster.management import Management
-from tests.image import registry
+from tests.support import registry
 
 pytestmark = pytest.mark.cluster("pods")
 

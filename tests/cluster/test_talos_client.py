@@ -15,7 +15,7 @@ from tests.cluster.credentials import authority, talosconfig
 from tests.cluster.labs import labs
 from tests.cluster.management import Management, wait_for
 from tests.cluster.remediating import annotate
-from tests.talos import pki
+from tests.support.talos import pki
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.status.world import reader, world
+from tests.support.status.world import reader, world
 from workflows.live.document import document
 from workflows.rehearse.blueprint import of_site
 from workflows.rehearse.own import Settings, commit_play

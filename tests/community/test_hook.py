@@ -11,7 +11,7 @@ from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation, community_faults, etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.timing import NEVER
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
 
 PARAMETERS = Parameters.model_validate({"clusterName": "homelab"})
 MINUTE = 60

@@ -9,7 +9,7 @@ from guards.simulator import community_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.community import OBSERVED_AT
 from guards.simulator.fault import hang_at_birth
-from tests.gate.harness import CP, Cluster, Run, W
+from tests.support.rollouts.harness import CP, Cluster, Run, W
 
 pytestmark = pytest.mark.thorough
 

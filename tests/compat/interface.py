@@ -261,7 +261,7 @@ def library(path: Path) -> Traits:
     """Yield the observable results of calling the Python API: `submit`, against a fake API server, and the `hera_*`
     functions.
     """
-    workflows, fakeapi = import_module("workflows"), import_module("tests.cli.fakeapi")
+    workflows, fakeapi = import_module("workflows"), import_module("tests.support.cli.fakeapi")
     arguments = path, "default/homelab", {"scope": "workers", "workersTimeout": "90m", "acknowledge": True}
     with closing(fakeapi.FakeApi()) as api:
         run = workflows.submit(*arguments, kubeconfig=fakeapi.kubeconfig(path.with_name("kubeconfig"), api.url))

@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from guards.shared.hooks import VALUES, Phase
-from tests.authoring.hooked import by_name, written
+from tests.support.export.hooked import by_name, written
 
 pytestmark = pytest.mark.thorough
 

@@ -12,9 +12,9 @@ import yaml
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.checks.sources import TOKEN
-from tests.connect.clusters import ISSUED, Api, machine_and_node, registered
-from tests.connect.sites import config
+from tests.support.checks.sources import TOKEN
+from tests.support.connect.clusters import ISSUED, Api, machine_and_node, registered
+from tests.support.connect.sites import config
 from workflows.cli import app
 
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from guards.shared.workload_access import Grant
-from tests.connect.sites import EXEC, SCALE, check, cluster, hook, site
+from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, site
 from workflows.connect.accounts import READER, accounts_of, described
 from workflows.connect.admin import why_admin
 from workflows.connect.objects import admin_warnings

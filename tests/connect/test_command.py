@@ -8,10 +8,10 @@ import yaml
 
 from guards.exits import Exit
 from guards.shared.workload_access import KUBECONFIGS
-from tests.checks.sources import b64
-from tests.connect.clusters import ISSUED, Api, item, machine_and_node, registered
 from tests.connect.conftest import World
-from tests.connect.sites import EXEC, SCALE, check, cluster, hook, hooks, site
+from tests.support.checks.sources import b64
+from tests.support.connect.clusters import ISSUED, Api, item, machine_and_node, registered
+from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, hooks, site
 from workflows import Hook, RunError, connect_cluster
 from workflows.connect.objects import KINDS, RBAC
 

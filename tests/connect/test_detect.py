@@ -7,8 +7,8 @@ import pytest
 
 from guards.shared.storage import Disks, Entry, StorageKind
 from guards.storage.profile import profile_of
-from tests.connect.clusters import Object, item
 from tests.connect.conftest import World
+from tests.support.connect.clusters import Object, item
 from workflows.init import found
 from workflows.site import SiteError, load
 from workflows.site.storage import entries_of

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from guards.shared.workload_access import KUBECONFIGS
-from tests.checks.sources import b64
-from tests.connect.clusters import item
 from tests.connect.conftest import World
-from tests.connect.sites import SCALE, check, cluster, hook, hooks
+from tests.support.checks.sources import b64
+from tests.support.connect.clusters import item
+from tests.support.connect.sites import SCALE, check, cluster, hook, hooks
 
 pytestmark = pytest.mark.thorough
 

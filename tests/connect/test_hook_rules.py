@@ -6,7 +6,7 @@ import pytest
 from hera.workflows import Container, ContainerNode, ContainerSet, Resource, script
 from pydantic import ValidationError
 
-from tests.connect.sites import SCALE, hook, hooks, site
+from tests.support.connect.sites import SCALE, hook, hooks, site
 from workflows import Hook, Site, SiteError, workflow_template
 
 REFUSED = {

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered
 from guards.core.model import Machine
 from guards.core.remediation.quorum import why_not_lose
-from tests.core.builders import machine
+from tests.support.core.builders import machine
 
 NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")
 DARK = frozenset({0})

@@ -3,9 +3,21 @@
 import pytest
 
 from guards.exits import Exit
-from tests.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, pool, snapshot, starting
-from tests.core.looks import last, rules, watch
-from tests.messages import says
+from tests.support.core.builders import (
+    CP,
+    WORKERS,
+    after,
+    deleting,
+    down,
+    machine,
+    old,
+    parameters,
+    pool,
+    snapshot,
+    starting,
+)
+from tests.support.core.looks import last, rules, watch
+from tests.support.messages import says
 
 
 def test_one_machine_that_is_deleting_and_not_ready_is_within_the_budget() -> None:

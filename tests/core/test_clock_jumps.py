@@ -12,7 +12,7 @@ from guards.core.rollout.advance import advance
 from guards.core.run_state import Handover, Milestone, Progress, Rank, RunState
 from guards.exits import Exit
 from guards.parameters import Scope
-from tests.core.builders import (
+from tests.support.core.builders import (
     CP,
     NOON,
     WORKERS,
@@ -25,8 +25,8 @@ from tests.core.builders import (
     snapshot,
     starting,
 )
-from tests.core.looks import last, rules, watch
-from tests.core.outages import Step
+from tests.support.core.looks import last, rules, watch
+from tests.support.core.outages import Step
 
 JUMPS = [sign * seconds for seconds in (31, 60, 3_600, 86_400) for sign in (1, -1)]
 EACH = pytest.mark.parametrize("jump", JUMPS)

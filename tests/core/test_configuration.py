@@ -11,8 +11,20 @@ from guards.core.poll import Poll, may_be_starting
 from guards.core.rollout.rules.requirements import configuration
 from guards.core.rollout.rules.strategy import resolve, strategy_of
 from guards.core.run_state import RunState
-from tests.core.builders import CLUSTER, CP, NOON, WORKERS, after, machine, old, parameters, pool, snapshot, starting
-from tests.messages import says
+from tests.support.core.builders import (
+    CLUSTER,
+    CP,
+    NOON,
+    WORKERS,
+    after,
+    machine,
+    old,
+    parameters,
+    pool,
+    snapshot,
+    starting,
+)
+from tests.support.messages import says
 
 OLD = tuple(old(f"{stem}-{n}") for stem in ("cp", "w") for n in (1, 2, 3))
 

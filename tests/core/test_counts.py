@@ -12,7 +12,7 @@ from guards.core.rollout.rules.counts import Counts, budgets
 from guards.core.run_state import Rank, RunState, acted
 from guards.core.wording import names
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CP,
     NOON,
     WORKERS,

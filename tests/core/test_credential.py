@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.evidence import Credential
 from guards.core.remediation.credential import unusable
-from tests.core.builders import NOON, parameters
+from tests.support.core.builders import NOON, parameters
 
 MOMENT = timedelta(microseconds=1)
 

@@ -7,7 +7,7 @@ import pytest
 
 from guards.core.model import Snapshot, Strategy
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     WORKERS,
@@ -21,7 +21,7 @@ from tests.core.builders import (
     snapshot,
     starting,
 )
-from tests.core.looks import last, rules, watch
+from tests.support.core.looks import last, rules, watch
 
 
 def test_step_succeeds_only_after_three_healthy_polls_that_span_thirty_seconds() -> None:

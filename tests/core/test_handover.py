@@ -10,7 +10,7 @@ import pytest
 
 from guards.core.model import Machine, Snapshot
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CP,
     NOON,
     WORKERS,
@@ -23,8 +23,8 @@ from tests.core.builders import (
     pool,
     snapshot,
 )
-from tests.core.looks import last, rules, watch
-from tests.messages import says
+from tests.support.core.looks import last, rules, watch
+from tests.support.messages import says
 
 
 def new(name: str = "cp-4", **changes: object) -> Machine:

@@ -11,10 +11,10 @@ import pytest
 
 from guards.core.model import Machine, Ready, Snapshot
 from guards.exits import Exit
-from tests.core.builders import CP, NOON, after, deleting, down, machine, old, pool, snapshot
-from tests.core.builders import WORKERS as WORKER_SCOPE
-from tests.core.looks import rules
-from tests.core.outages import NO_PROBE, Step
+from tests.support.core.builders import CP, NOON, after, deleting, down, machine, old, pool, snapshot
+from tests.support.core.builders import WORKERS as WORKER_SCOPE
+from tests.support.core.looks import rules
+from tests.support.core.outages import NO_PROBE, Step
 
 COMMITTED = {"outdated": ("version v1.35.1, wanted v1.35.2",)}
 """The Machine field overrides that mark a previously up-to-date machine as outdated by a second commit."""

@@ -12,7 +12,8 @@ from guards.core.rollout.rules.last_run import last_run
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.core.test_preflight import ask
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -27,9 +28,8 @@ from tests.core.builders import (
     snapshot,
     starting,
 )
-from tests.core.looks import last, rules
-from tests.core.outages import Step
-from tests.core.test_preflight import ask
+from tests.support.core.looks import last, rules
+from tests.support.core.outages import Step
 
 ROLLING = (deleting("w-1"), old("w-2"), old("w-3"))
 SURGE = Strategy("RollingUpdate", 1, 0)

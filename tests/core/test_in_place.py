@@ -13,7 +13,7 @@ from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -27,8 +27,8 @@ from tests.core.builders import (
     pool,
     snapshot,
 )
-from tests.core.looks import rules, watch
-from tests.core.outages import Step
+from tests.support.core.looks import rules, watch
+from tests.support.core.outages import Step
 
 HOUR = 3600
 SETS = (MachineSet("old", "old", 1, 3, outdated=True, moves=True), MachineSet("new", "new", 1, 0, outdated=False))

@@ -9,7 +9,8 @@ from guards.core.model import Machine, Ready, Snapshot
 from guards.core.verdict import Decision, Verdict
 from guards.exits import Exit
 from guards.parameters import SCOPES, Scope
-from tests.core.builders import (
+from tests.core.test_preflight import ask
+from tests.support.core.builders import (
     CP,
     NOON,
     WORKERS,
@@ -23,9 +24,8 @@ from tests.core.builders import (
     snapshot,
     starting,
 )
-from tests.core.looks import last, rules, watch
-from tests.core.outages import NAMES, Step, make_poll
-from tests.core.test_preflight import ask
+from tests.support.core.looks import last, rules, watch
+from tests.support.core.outages import NAMES, Step, make_poll
 
 UNREAD = {"unread": True, "ready": Ready.UNKNOWN, "ready_reason": ""}
 UNMET = {"unmet": ("StorageSettled is False: 3 volumes rebuild",)}

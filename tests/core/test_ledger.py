@@ -22,7 +22,7 @@ from guards.core.lease_state import (
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState
 from guards.kube.lease.annotations import annotations, lease_state_of
-from tests.core.builders import NOON, WORKERS, down, old, parameters, pool, snapshot
+from tests.support.core.builders import NOON, WORKERS, down, old, parameters, pool, snapshot
 
 ACT = RemediationRecord(
     action=Action.REBOOT,

@@ -7,7 +7,7 @@ import pytest
 from guards.core.poll import Poll, allowed
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES
-from tests.core.builders import CP, NOON, WORKERS, parameters, pool, snapshot
+from tests.support.core.builders import CP, NOON, WORKERS, parameters, pool, snapshot
 
 
 def make_poll(**told: str) -> Poll:

@@ -9,7 +9,7 @@ import pytest
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState, Streak
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,

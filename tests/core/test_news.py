@@ -17,8 +17,8 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
-from tests.core.builders import NOON, after, deleting, old, parameters, snapshot
-from tests.messages import says
+from tests.support.core.builders import NOON, after, deleting, old, parameters, snapshot
+from tests.support.messages import says
 
 ASKED = parameters(workflowNamespace="argo", workflowName="capi-x", workflowUid="uid-of-the-run")
 REBOOT = RemediationRecord(

@@ -9,9 +9,9 @@ import pytest
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import waiting
 from guards.exits import Exit
-from tests.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, snapshot
-from tests.core.looks import last, rules
-from tests.core.outages import Step
+from tests.support.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, snapshot
+from tests.support.core.looks import last, rules
+from tests.support.core.outages import Step
 
 ROLLING_CP = (deleting("cp-1"), old("cp-2"), old("cp-3"))
 TWO_WORKERS = (deleting("w-1"), down("w-2"), old("w-3"))

@@ -16,7 +16,8 @@ from guards.core.rollout.tracking.connectivity import (
     is_unreachable,
 )
 from guards.core.run_state import Handover, Milestone, Rank, RunState, Streak
-from tests.core.builders import (
+from tests.core.test_memory_updates import taught
+from tests.support.core.builders import (
     CLUSTER,
     NOON,
     WORKERS,
@@ -29,7 +30,6 @@ from tests.core.builders import (
     stale,
     starting,
 )
-from tests.core.test_memory_updates import taught
 
 UID = "uid-w-1"
 DARK = RunState(started_at=after(-900), outage_since=after(-60), good_at=after(-60))

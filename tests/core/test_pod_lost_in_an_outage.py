@@ -8,9 +8,9 @@ import pytest
 
 from guards.core.model import Machine, Ready, Snapshot
 from guards.exits import Exit
-from tests.core.builders import CP, WORKERS, after, deleting, down, machine, old, snapshot, starting
-from tests.core.looks import rules
-from tests.core.outages import DARK, NO_PROBE, Step
+from tests.support.core.builders import CP, WORKERS, after, deleting, down, machine, old, snapshot, starting
+from tests.support.core.looks import rules
+from tests.support.core.outages import DARK, NO_PROBE, Step
 
 BOOTING = starting("cp-4", after(-600))
 JOINED = down("cp-4", created_at=after(-600), ready_since=after(10))

@@ -7,8 +7,21 @@ import pytest
 
 from guards.core.model import Machine, Ready
 from guards.core.rollout.tracking.completion import is_outdated, newest_transition, unfinished
-from tests.core.builders import CP, LONG_AGO, NOON, WORKERS, after, deleting, down, machine, old, pool, snapshot, stale
-from tests.messages import says
+from tests.support.core.builders import (
+    CP,
+    LONG_AGO,
+    NOON,
+    WORKERS,
+    after,
+    deleting,
+    down,
+    machine,
+    old,
+    pool,
+    snapshot,
+    stale,
+)
+from tests.support.messages import says
 
 UNMET = ("StorageSettled is False: 3 volumes rebuild", "Quiet is False")
 

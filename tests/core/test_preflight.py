@@ -13,7 +13,7 @@ from guards.core.rollout.preflight import preflight, step_may_begin
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -28,7 +28,7 @@ from tests.core.builders import (
     snapshot,
     starting,
 )
-from tests.messages import says
+from tests.support.messages import says
 
 
 def ask(seen: Snapshot, newer_run: str = "", **changes: object) -> Result:

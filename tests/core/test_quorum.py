@@ -10,7 +10,7 @@ import pytest
 from guards.core.evidence import EtcdView, Member, NoAnswer, Unanswered, same_host
 from guards.core.model import Machine
 from guards.core.remediation.quorum import is_member, why_not_lose
-from tests.core.builders import machine
+from tests.support.core.builders import machine
 
 STATES = ("healthy", "silent", "learner", "absent")
 NOBODY = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.9: no answer")

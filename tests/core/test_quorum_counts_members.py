@@ -7,8 +7,8 @@ import pytest
 from guards.core.evidence import Answer, Member
 from guards.core.model import Machine
 from guards.core.remediation.quorum import is_member
-from tests.core.builders import NOON
 from tests.core.etcd_lists import DARK, Told, address, healthy, machines, own, rules, stale, url
+from tests.support.core.builders import NOON
 
 
 def test_one_of_three_healthy_etcd_members_may_be_remediated() -> None:

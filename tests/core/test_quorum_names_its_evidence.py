@@ -7,7 +7,7 @@ import pytest
 from guards.core.evidence import Member
 from guards.core.remediation.quorum import why_not_lose
 from tests.core.etcd_lists import DARK, Told, healthy, machines, own, stale, url
-from tests.messages import says
+from tests.support.messages import says
 
 CASES: dict[str, tuple[Told, str, tuple[str, ...]]] = {
     "nobody to ask": (Told(machines(1), healthy(1)), "Q-others", ("cp-0",)),

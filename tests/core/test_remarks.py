@@ -8,7 +8,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
 from guards.core.rollout.messages.remarks import remarks
 from guards.core.run_state import RunState
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -22,8 +22,8 @@ from tests.core.builders import (
     pool,
     snapshot,
 )
-from tests.core.outages import NAMES, make_poll
-from tests.messages import says
+from tests.support.core.outages import NAMES, make_poll
+from tests.support.messages import says
 
 
 def said(*looks: Snapshot, **told: object) -> list[str]:

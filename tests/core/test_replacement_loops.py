@@ -11,8 +11,8 @@ from guards.core.model import Machine, MachineSet, Snapshot
 from guards.core.run_state import acted
 from guards.exits import Exit
 from guards.kube.lease.annotations import annotations, lease_state_of
-from tests.core.builders import CP, WORKERS, after, deleting, machine, old, pool, snapshot, starting
-from tests.core.outages import Step
+from tests.support.core.builders import CP, WORKERS, after, deleting, machine, old, pool, snapshot, starting
+from tests.support.core.outages import Step
 
 HOUR = 3600
 Life = Callable[[str], list[Machine]]

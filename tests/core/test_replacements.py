@@ -4,7 +4,7 @@ from guards.core.checkpoint import lasting_part
 from guards.core.model import Machine
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState
-from tests.core.builders import (
+from tests.support.core.builders import (
     CP,
     NOON,
     WORKERS,

@@ -8,7 +8,7 @@ from guards.core.rollout.messages.log_lines import MOST_PODS, lines, progress, w
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
-from tests.core.builders import NOON, deleting, down, machine, old, parameters, snapshot
+from tests.support.core.builders import NOON, deleting, down, machine, old, parameters, snapshot
 
 FOUND = (Finding("G6", "one too many"),)
 

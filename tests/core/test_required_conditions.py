@@ -9,8 +9,8 @@ from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.kube.capi.rows import machine_row
-from tests.core.builders import NOON, WORKERS, after, down, machine, parameters, snapshot
-from tests.kube import wire
+from tests.support.core.builders import NOON, WORKERS, after, down, machine, parameters, snapshot
+from tests.support.kube import wire
 
 UNMET = ("StorageSettled is missing",)
 

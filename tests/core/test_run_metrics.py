@@ -10,7 +10,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
 from guards.core.rollout.tracking.timings import learnt, pace
 from guards.core.run_state import RunState
-from tests.core.builders import NOON, after, down, machine, parameters, snapshot
+from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 
 
 @pytest.mark.parametrize(

@@ -9,9 +9,21 @@ import pytest
 from guards.core.model import Machine, Snapshot
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from tests.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, pool, snapshot, starting
-from tests.core.looks import last, rules
 from tests.core.test_preflight import ask
+from tests.support.core.builders import (
+    CP,
+    WORKERS,
+    after,
+    deleting,
+    down,
+    machine,
+    old,
+    parameters,
+    pool,
+    snapshot,
+    starting,
+)
+from tests.support.core.looks import last, rules
 
 ROLLING = (starting("w-4"), old("w-2"), old("w-3"))
 MORE = (starting("w-5", after(9)), starting("w-6", after(9)))

@@ -7,9 +7,9 @@ from datetime import datetime
 
 from guards.core.model import Ready, Snapshot
 from guards.exits import Exit
-from tests.core.builders import CP, NOON, WORKERS, after, deleting, machine, old, parameters, snapshot, stale
-from tests.core.looks import last, rules, watch
-from tests.core.outages import NO_PROBE
+from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, machine, old, parameters, snapshot, stale
+from tests.support.core.looks import last, rules, watch
+from tests.support.core.outages import NO_PROBE
 
 
 def everything_dark(at: datetime, **changes: object) -> Snapshot:

@@ -12,7 +12,19 @@ from guards.core.rollout.messages.notifications import waiting
 from guards.core.run_state import RunState, acted
 from guards.core.verdict import Verdict
 from guards.parameters import Scope
-from tests.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, old, parameters, pool, snapshot
+from tests.support.core.builders import (
+    CP,
+    NOON,
+    WORKERS,
+    after,
+    deleting,
+    down,
+    machine,
+    old,
+    parameters,
+    pool,
+    snapshot,
+)
 from workflows.live.progress import Delay, delay
 
 POOLS = pool(CP), pool(WORKERS, min_ready=timedelta(minutes=40))

@@ -12,7 +12,7 @@ from guards.core.rollout.rules.spec_changes import changed, refusal
 from guards.core.rollout.tracking.milestones import note_milestones, rank
 from guards.core.run_state import Milestone, Progress, Rank, RunState
 from guards.core.verdict import Verdict
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -27,7 +27,7 @@ from tests.core.builders import (
     snapshot,
     starting,
 )
-from tests.messages import says
+from tests.support.messages import says
 
 
 def test_pause_commands_cover_every_object_in_an_active_rollout() -> None:

@@ -15,7 +15,7 @@ from guards.core.rollout.tracking.pools import pin
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,

@@ -18,8 +18,8 @@ from guards.core.verdict import Decision
 from guards.exits import Exit
 from guards.kube.lease.annotations import annotations, lease_state_of
 from guards.parameters import SCOPES, Scope
-from tests.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
-from tests.core.outages import NAMES, Step, cluster, make_poll
+from tests.support.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
+from tests.support.core.outages import NAMES, Step, cluster, make_poll
 
 FALSE = {"ready": Ready.FALSE, "ready_reason": "NotReady", "stale": False, "connection_down": False}
 NEW = {"uid": "uid-new", "created_at": after(35)}

@@ -14,7 +14,7 @@ from guards.core.rollout.rules.last_run import last_run
 from guards.core.run_state import Pin, RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -28,7 +28,7 @@ from tests.core.builders import (
     stale,
     starting,
 )
-from tests.messages import says
+from tests.support.messages import says
 
 LIVE = {"uid-control-plane": 1, "uid-workers": 1}
 BREACH = LastRun("uid-1", "run-1", LIVE, 3, "two were down\x1b", NOON - timedelta(hours=2))

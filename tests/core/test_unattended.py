@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.rollout.resync import ControlPlaneGeneration, Need, judge
-from tests.core.builders import NOON
+from tests.support.core.builders import NOON
 
 LOST = ControlPlaneGeneration(
     namespace="default",

@@ -8,7 +8,7 @@ import pytest
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     NOON,
@@ -22,9 +22,9 @@ from tests.core.builders import (
     pool,
     snapshot,
 )
-from tests.core.looks import last
-from tests.core.outages import NAMES, cluster, make_poll
-from tests.messages import says
+from tests.support.core.looks import last
+from tests.support.core.outages import NAMES, cluster, make_poll
+from tests.support.messages import says
 
 NOTE = "read at v1beta1"
 NOTED = (Finding("note", NOTE),)

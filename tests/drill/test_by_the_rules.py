@@ -15,7 +15,7 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from tests.authoring.hooked import DRAIN, MINE, written
+from tests.support.export.hooked import DRAIN, MINE, written
 from workflows import SiteError, export, workflow_template
 from workflows.cli import app
 

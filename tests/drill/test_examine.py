@@ -18,7 +18,7 @@ from guards.kube.errors import Forbidden, Unreachable
 from guards.output.journal import Journal
 from guards.probes.context import Tools
 from guards.simulator import Simulation
-from tests.status.world import parameters, poller
+from tests.support.status.world import parameters, poller
 
 WORKERS = "homelab-workers"
 

@@ -6,8 +6,8 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from guards.simulator.deployments import sets_of
 from guards.simulator.timing import NEVER
-from tests.gate.harness import CP, Cluster, W
-from tests.support import gaps, lags, permit_edits
+from tests.support.rollouts.harness import CP, Cluster, W
+from tests.support.simulator import gaps, lags, permit_edits
 
 
 @pytest.mark.thorough

@@ -13,9 +13,9 @@ from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
 from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.simulator import faults
-from tests.driver import Killed
-from tests.gate.harness import Cluster, Run
 from tests.gate.test_expected_waits import pages
+from tests.support.driver import Killed
+from tests.support.rollouts.harness import Cluster, Run
 
 STABLE, REBUILD = 120, 900
 """The check's stableFor and the storage rebuild time, in seconds; a rebuild outlasts the harness's timeouts."""

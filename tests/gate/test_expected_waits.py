@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.gate.harness import Cluster
+from tests.support.rollouts.harness import Cluster
 
 pytestmark = pytest.mark.thorough
 

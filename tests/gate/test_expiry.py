@@ -6,8 +6,8 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.state import COMMUNITY
-from tests.gate.harness import Cluster
-from tests.support import permit_edits
+from tests.support.rollouts.harness import Cluster
+from tests.support.simulator import permit_edits
 
 pytestmark = pytest.mark.thorough
 

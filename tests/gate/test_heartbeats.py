@@ -6,10 +6,10 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
-from tests.gate.harness import Cluster, W
-from tests.gate.kubelets import Connected, lease
 from tests.gate.test_expected_waits import pages
-from tests.gate.watched import WatchedRun
+from tests.support.rollouts.harness import Cluster, W
+from tests.support.rollouts.kubelets import Connected, lease
+from tests.support.rollouts.watched import WatchedRun
 
 pytestmark = pytest.mark.thorough
 HOUR = 3600

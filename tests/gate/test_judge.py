@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.gate.harness import Cluster, Run
+from tests.support.rollouts.harness import Cluster, Run
 
 
 @pytest.mark.parametrize(

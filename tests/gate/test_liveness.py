@@ -7,8 +7,8 @@ import pytest
 from guards.parameters import Parameters
 from guards.runner.gatekeeper import why_not_live
 from guards.simulator import METAL, faults, permits
-from tests.gate.harness import Cluster, W
-from tests.support import permit_edits
+from tests.support.rollouts.harness import Cluster, W
+from tests.support.simulator import permit_edits
 
 
 def unbind(cluster):

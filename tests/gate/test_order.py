@@ -5,9 +5,9 @@ arrive during a run.
 import pytest
 
 from guards.simulator import faults
-from tests.driver import Killed
-from tests.gate.harness import CP, NEW, Cluster, Run, W
-from tests.support import extra_faults, permit_edits
+from tests.support.driver import Killed
+from tests.support.rollouts.harness import CP, NEW, Cluster, Run, W
+from tests.support.simulator import extra_faults, permit_edits
 
 
 @pytest.mark.thorough

@@ -4,7 +4,7 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.gate.harness import CP, NEW, Cluster
+from tests.support.rollouts.harness import CP, NEW, Cluster
 
 pytestmark = pytest.mark.thorough
 

@@ -8,9 +8,9 @@ import pytest
 from guards.kube.errors import Unreachable
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import LAB, faults
-from tests.driver import Killed
-from tests.gate.harness import NEW, Cluster
-from tests.support import extra_faults
+from tests.support.driver import Killed
+from tests.support.rollouts.harness import NEW, Cluster
+from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 

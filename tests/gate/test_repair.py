@@ -6,8 +6,8 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import METAL, faults
 from guards.simulator.fault import hang_at_birth
 from guards.simulator.timing import NEVER
-from tests.gate.harness import CP, NEW, Cluster, W
-from tests.support import permit_edits
+from tests.support.rollouts.harness import CP, NEW, Cluster, W
+from tests.support.simulator import permit_edits
 
 
 @pytest.mark.thorough

@@ -8,9 +8,9 @@ from guards.kube.errors import Unreachable
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.driver import Killed
-from tests.gate.harness import Cluster, Run
-from tests.support import extra_faults, gaps
+from tests.support.driver import Killed
+from tests.support.rollouts.harness import Cluster, Run
+from tests.support.simulator import extra_faults, gaps
 
 
 @pytest.fixture

@@ -5,8 +5,8 @@ from itertools import pairwise
 
 import pytest
 
-from tests.gate.harness import Cluster
 from tests.gate.test_expected_waits import pages
+from tests.support.rollouts.harness import Cluster
 
 pytestmark = pytest.mark.thorough
 SOAK = 900

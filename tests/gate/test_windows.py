@@ -6,8 +6,8 @@ The simulation starts on a Monday at 00:00 UTC. A replacement takes 6 to 12 minu
 import pytest
 
 from guards.simulator import METAL, faults
-from tests.gate.harness import Cluster
 from tests.gate.test_expected_waits import pages
+from tests.support.rollouts.harness import Cluster
 
 pytestmark = pytest.mark.thorough
 MINUTE, HOUR, DAY = 60, 3600, 86400

@@ -6,9 +6,9 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import faults
-from tests.driver import Killed
-from tests.gate.harness import CP, LEASE, Cluster, Run, W
-from tests.support import extra_faults, permit_edits
+from tests.support.driver import Killed
+from tests.support.rollouts.harness import CP, LEASE, Cluster, Run, W
+from tests.support.simulator import extra_faults, permit_edits
 
 
 def grants_something(body):

@@ -7,8 +7,8 @@ import pytest
 from guards.core.rollout.agenda import with_rounds
 from guards.parameters import Scope
 from guards.shared.stages import Stage
-from tests.hooks.polls import in_round
-from tests.permits.polls import make_poll, sets
+from tests.support.gate.polls import make_poll, sets
+from tests.support.hooks.polls import in_round
 
 
 @pytest.mark.parametrize(("machine", "abandoned"), [("w-1", False), ("w-3", True)])

@@ -5,9 +5,9 @@ import pytest
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, HOUR, IN_PLACE, LONG_SOAK, canary
-from tests.support import extra_faults
+from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, IN_PLACE, LONG_SOAK, canary
+from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])

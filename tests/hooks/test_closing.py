@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from guards.core.replacements import Cause, Departure, Replacement
-from tests.hooks.argo import AFTER, Hooked
-from tests.hooks.typed import type_patch
-from tests.records.builders import NOON, WORKERS_KEY
-from tests.replacement.lab import HOUR, IN_PLACE, SOAK, SOAKING
-from tests.support import permit_edits
+from tests.support.gate.builders import NOON, WORKERS_KEY
+from tests.support.hooks.argo import AFTER, Hooked
+from tests.support.hooks.typed import type_patch
+from tests.support.rollouts.lab import HOUR, IN_PLACE, SOAK, SOAKING
+from tests.support.simulator import permit_edits
 
 RECORD = Replacement(name="w-1", pool=WORKERS_KEY, cause=Cause.PERMIT, opened_at=NOON, departed="w-1")
 TWO = (Departure("w-1"), Departure("w-3"))

@@ -3,8 +3,8 @@
 import pytest
 
 from guards.shared.naming import run_metadata
-from tests.hooks.argo import BEFORE, Hooked
 from tests.replicated.terminal import Terminal
+from tests.support.hooks.argo import BEFORE, Hooked
 
 pytestmark = pytest.mark.thorough
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
-from tests.replacement.lab import CLOSED_WINDOW
+from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked
+from tests.support.rollouts.lab import CLOSED_WINDOW
 
 pytestmark = pytest.mark.thorough
 

@@ -13,9 +13,9 @@ from guards.kube.argo.rounds import FULL, display_of, hook_runs, pools_shown, sh
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.replacements import parse_records, record_fields
 from guards.shared.hooks import encode_call
-from tests.gate.watched import inputs
-from tests.hooks.polls import BEFORE, END
-from tests.records.builders import succeeded
+from tests.support.gate.builders import succeeded
+from tests.support.hooks.polls import BEFORE, END
+from tests.support.rollouts.watched import inputs
 
 STORED = {"status": {"storedWorkflowTemplateSpec": {"templates": [{"name": "rounds"}]}}}
 

@@ -9,9 +9,9 @@ import json
 import pytest
 
 from guards.simulator import lifecycle
-from tests.hooks import argo
-from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
-from tests.replacement.lab import HOUR
+from tests.support.hooks import argo
+from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
+from tests.support.rollouts.lab import HOUR
 
 pytestmark = pytest.mark.thorough
 

@@ -5,9 +5,9 @@ import pytest
 from guards.kube.lease.annotations import lease_state_of
 from guards.shared.naming import lease_name
 from guards.simulator import faults
-from tests.hooks.argo import AFTER, BEFORE, START, Hooked
-from tests.replacement.lab import CLOSED_WINDOW, HOUR, IN_PLACE
-from tests.support import extra_faults
+from tests.support.hooks.argo import AFTER, BEFORE, START, Hooked
+from tests.support.rollouts.lab import CLOSED_WINDOW, HOUR, IN_PLACE
+from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 SLOW = {"pollInterval": "5m", "controlPlaneTimeout": "60m", "workersTimeout": "60m"}

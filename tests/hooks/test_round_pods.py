@@ -20,11 +20,11 @@ from guards.kube.lease.annotations import annotations
 from guards.parameters import RoundParameters
 from guards.runner.rounds import SILENCE, run_round
 from guards.shared.stages import Stage
-from tests.core.builders import NOON, parameters
-from tests.gate.watched import inputs
-from tests.hooks.argo import Outputs
-from tests.hooks.polls import AFTER, BEFORE, END, hooks
 from tests.hooks.test_nodes import node
+from tests.support.core.builders import NOON, parameters
+from tests.support.hooks.argo import Outputs
+from tests.support.hooks.polls import AFTER, BEFORE, END, hooks
+from tests.support.rollouts.watched import inputs
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from guards.simulator import LAB
-from tests.hooks.argo import Hooked
-from tests.replacement.lab import SOAK, SOAKING
+from tests.support.hooks.argo import Hooked
+from tests.support.rollouts.lab import SOAK, SOAKING
 
 pytestmark = pytest.mark.thorough
 

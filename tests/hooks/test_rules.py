@@ -10,10 +10,10 @@ import pytest
 from guards.shared.hooks import VALUES
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, lifecycle
-from tests.gate.harness import CP, NEW, W
-from tests.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
-from tests.replacement.lab import SOAK, SOAKING, STABLE
-from tests.support import gaps
+from tests.support.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
+from tests.support.rollouts.harness import CP, NEW, W
+from tests.support.rollouts.lab import SOAK, SOAKING, STABLE
+from tests.support.simulator import gaps
 from workflows.manifests.hook_values import SAMPLES
 
 pytestmark = pytest.mark.thorough

@@ -12,11 +12,11 @@ from guards.core.rollout.agenda import with_rounds
 from guards.parameters import Scope
 from guards.shared.stages import Stage
 from guards.simulator.timing import METAL
-from tests.core.builders import machine
-from tests.hooks import polls
-from tests.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
-from tests.records.builders import W_2, W_3, WORKERS_KEY, ago, make_poll, opened, succeeded
-from tests.replacement.lab import IN_PLACE, OtherControlPlane
+from tests.support.core.builders import machine
+from tests.support.gate.builders import W_2, W_3, WORKERS_KEY, ago, make_poll, opened, succeeded
+from tests.support.hooks import polls
+from tests.support.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
+from tests.support.rollouts.lab import IN_PLACE, OtherControlPlane
 
 W_1 = Departure("w-1", version=machine("w-1").version)
 UPDATED = succeeded("w-1", "w-1", departed="", in_place=True, pending=(W_1,))

@@ -14,9 +14,9 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe
-from tests.core import builders
-from tests.hosts.cases import CASES, Case
-from tests.hosts.racks import NEW, NOW, PASSWORD, Metal3, Rack, Sidero
+from tests.support.core import builders
+from tests.support.hosts.cases import CASES, Case
+from tests.support.hosts.racks import NEW, NOW, PASSWORD, Metal3, Rack, Sidero
 from workflows.plan.preconditions import probed
 
 MACHINES = {f"cp-{n}": builders.old(f"homelab-cp-{n}", scope=Scope.CONTROL_PLANE, pool="homelab-cp") for n in (1, 2, 3)}

@@ -13,7 +13,7 @@ import pytest
 
 from ci.image import __main__ as command
 from ci.image import build, oci
-from tests.image import registry
+from tests.support import registry
 
 
 @pytest.fixture(autouse=True)

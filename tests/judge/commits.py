@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
-from tests.talos.samples import DISK, FAILING, LINK, Spec, operations, strategic
+from tests.support.talos.samples import DISK, FAILING, LINK, Spec, operations, strategic
 
 BEFORE = "v1.34.1"
 """The version of every machine before the commit."""

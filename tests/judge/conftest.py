@@ -1,3 +1,3 @@
 """Fixtures for the tests of the rules for a commit."""
 
-from tests.authoring.conftest import tool  # noqa: F401 - the fixture
+from tests.support.export.fixtures import tool  # noqa: F401 - the fixture

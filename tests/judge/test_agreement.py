@@ -28,12 +28,12 @@ from guards.probes.prober import Prober
 from guards.probes.talos_config import talos_config
 from guards.shared.preconditions import parse_probes
 from guards.talos.talosctl import SWITCH
-from tests.core.builders import old, parameters, pool, snapshot
 from tests.judge.commits import BEFORE, COMMITS, Commit, varied
 from tests.preconditions.test_images import environment
-from tests.preconditions.workers import Stored, stored
-from tests.talos.samples import DISK
-from tests.verify.trees import committed, report, written
+from tests.support.core.builders import old, parameters, pool, snapshot
+from tests.support.probes.workers import Stored, stored
+from tests.support.talos.samples import DISK
+from tests.support.verify.trees import committed, report, written
 from workflows.exporter import export, patch_checks
 from workflows.exporter.patch_checks import check_patches
 from workflows.manifests import cluster as manifests

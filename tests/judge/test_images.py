@@ -13,9 +13,9 @@ from guards.judge.successor import Means, Successor
 from guards.probes import images as probe
 from guards.probes.successors import OF_IMAGES
 from tests.judge.pools import installer, levels, part, successor, talos
-from tests.kube.api.faulty import Faulty, reply
 from tests.preconditions import test_images as live
-from tests.preconditions.workers import workers
+from tests.support.api.faulty import Faulty, reply
+from tests.support.probes.workers import workers
 
 KUBELET, PLANE = "ghcr.io/siderolabs/kubelet:v1.35.1", ("apiserver", "controller-manager", "scheduler", "proxy")
 SCHEMATIC = f"metal-installer/{'a' * 64}:v1.13.0"

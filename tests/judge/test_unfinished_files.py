@@ -8,7 +8,7 @@ from guards.judge.rules import judge
 from guards.judge.successor import Means
 from guards.talos.talosctl import Rejection
 from tests.judge.pools import levels, successor, talos
-from tests.talos.samples import document, file, strategic
+from tests.support.talos.samples import document, file, strategic
 
 
 class Rejecting:

@@ -19,7 +19,7 @@ from guards.kube.capi.rows import (
     talos_config_row,
 )
 from guards.kube.errors import Malformed
-from tests.kube.wire import (
+from tests.support.kube.wire import (
     cluster,
     control_plane,
     deployment,

@@ -13,7 +13,7 @@ from guards.kube.rate_limit import Pace
 from guards.parameters import Parameters
 from tests.kube.api.conftest import FakeTime, connection_to
 from tests.kube.capi.test_observe import homelab
-from tests.kube.served import Served
+from tests.support.kube.served import Served
 
 
 @pytest.fixture

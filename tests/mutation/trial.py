@@ -94,7 +94,7 @@ class Trial:
 
 
 def _passes(item: pytest.Item, after: pytest.Item | None) -> bool:
-    if worlds := sys.modules.get("tests.remediation.stuck_worlds"):
+    if worlds := sys.modules.get("tests.support.remediation.stuck_worlds"):
         worlds.stuck.cache_clear()  # a cached world was built without the mutant
     return not any(report.failed for report in runtestprotocol(item, log=False, nextitem=after))
 

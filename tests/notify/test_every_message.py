@@ -16,12 +16,12 @@ from guards.kube.api.clock import ServerClock
 from guards.parameters import Notify
 from guards.runner.notifier import Receiver
 from guards.simulator.scenarios import WORKERS
-from tests.driver import Killed
 from tests.notify.inbox import Inbox, receiver
 from tests.notify.test_alertmanager import alertmanager as alertmanager
 from tests.notify.test_alertmanager import alerts
 from tests.notify.test_telling import bench, ended, step
-from tests.remediation.bench import Bench, hang_at_birth
+from tests.support.driver import Killed
+from tests.support.remediation.bench import Bench, hang_at_birth
 
 pytestmark = pytest.mark.thorough
 

@@ -18,10 +18,10 @@ from guards.runner.notifier import AGAIN_AFTER, Receiver
 from guards.simulator.scenarios import SCENARIOS, WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import run_step
-from tests.driver import Killed
-from tests.messages import says
 from tests.notify.inbox import Inbox, receiver
-from tests.remediation.bench import LEASE_NAME, Bench, hang_at_birth, kill
+from tests.support.driver import Killed
+from tests.support.messages import says
+from tests.support.remediation.bench import LEASE_NAME, Bench, hang_at_birth, kill
 
 SECRET = "a-topic-that-is-a-password"
 """The secret path of the receiver's URL, which must not leak."""

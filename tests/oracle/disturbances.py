@@ -5,7 +5,7 @@ from random import Random
 
 from guards.simulator import Simulation, faults
 from guards.simulator.records import MachineRecord
-from tests.support import clocks, gaps, lags
+from tests.support.simulator import clocks, gaps, lags
 
 MINUTE = 60.0
 SPAN = 30 * MINUTE

@@ -21,9 +21,9 @@ from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import SimulatedTalos, Simulation
 from guards.steps import Environment, run_step
-from tests.driver import Killed, retried, run_in_order
 from tests.oracle.evidence import everything
 from tests.oracle.judge import Judge
+from tests.support.driver import Killed, retried, run_in_order
 
 OF_A_POD = {"workflowNamespace": "argo", "nodeName": "elsewhere"}
 WRITES = frozenset(("create", "update", "delete"))

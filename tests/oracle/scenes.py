@@ -15,7 +15,7 @@ from guards.simulator.timing import NEVER
 from tests.oracle.evidence import Piece, everything
 from tests.oracle.judge import Judge
 from tests.oracle.processes import Pause, Run, Stage, play
-from tests.support import clocks, extra_faults, gaps, lags
+from tests.support.simulator import clocks, extra_faults, gaps, lags
 
 IMPATIENT = {"stuckAfter": "3m", "controlPlaneTimeout": "12m", "workersTimeout": "12m", "acknowledge": "true"}
 """Run parameters with short timeouts, for machines that boot in seconds."""

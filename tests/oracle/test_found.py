@@ -8,7 +8,7 @@ from guards.exits import Exit
 from guards.simulator import Simulation, faults
 from guards.simulator.scenarios import CONTROL_PLANE, NEW_VERSION, SCENARIOS
 from tests.oracle.processes import Run, Stage, play
-from tests.support import gaps, lags
+from tests.support.simulator import gaps, lags
 
 pytestmark = pytest.mark.thorough
 

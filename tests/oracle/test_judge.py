@@ -9,8 +9,8 @@ from guards.parameters import RebootMode
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from tests.oracle.judge import Judge, unfinished
 from tests.oracle.processes import Machines, Process, Stage
-from tests.simulator.conftest import NAMESPACE, run_until_rolled
-from tests.simulator.machines import itself
+from tests.support.simulator.machines import itself
+from tests.support.simulator.reading import NAMESPACE, run_until_rolled
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 

@@ -21,11 +21,11 @@ from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.shared.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
 from guards.simulator import LAB, faults
 from guards.simulator.records import MachineRecord, Pool, Template
-from tests.driver import Killed
-from tests.gate.harness import Abandoned, Cluster, Run
-from tests.gate.judge import available, leaving
 from tests.gate.test_expected_waits import pages
-from tests.support import extra_faults
+from tests.support.driver import Killed
+from tests.support.rollouts.harness import Abandoned, Cluster, Run
+from tests.support.rollouts.judge import available, leaving
+from tests.support.simulator import extra_faults
 
 HOUR = 3600
 PERIOD = 3 * HOUR

@@ -9,8 +9,8 @@ from guards.core.poll import Poll
 from guards.kube.errors import Conflict, Invalid, NotFound
 from guards.kube.permits import read_gate, write_gate
 from guards.shared.naming import GATE_CLOCK, GATE_LIVE, GATES_SPEC
-from tests.core.builders import NOON
-from tests.permits.polls import make_poll
+from tests.support.core.builders import NOON
+from tests.support.gate.polls import make_poll
 
 NAME, ATTENTION = "capi-rollout-homelab", "capi-rollout.attention.homelab"
 RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid-run"}

@@ -20,10 +20,10 @@ from guards.runner.gatekeeper import Gatekeeper, why_not_live
 from guards.runner.session import LeaseSession
 from guards.shared.naming import GATES_DELETE
 from guards.shared.preconditions import Probe
-from tests.core.builders import NOON, WORKERS, after
-from tests.hooks.polls import BEFORE, in_round, ran
 from tests.permits.api_server import NAME, ApiServer
-from tests.permits.polls import OLD, cases, permit, sets
+from tests.support.core.builders import NOON, WORKERS, after
+from tests.support.gate.polls import OLD, cases, permit, sets
+from tests.support.hooks.polls import BEFORE, in_round, ran
 
 WRITE = "update RolloutPermit"
 WAIT = Verdict(None, "waiting.", (Finding("note", "an earlier finding"),), poll_within=timedelta(minutes=1))

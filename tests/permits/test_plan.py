@@ -7,8 +7,8 @@ from guards.core.replacements import Departure
 from guards.core.rollout.rules.outlook import dead_end, has_repairs, has_work
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
-from tests.core.builders import CP, WORKERS
-from tests.permits.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, record, sets
+from tests.support.core.builders import CP, WORKERS
+from tests.support.gate.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, record, sets
 
 BROKEN, DEGRADED = "old+broken old old", "old+degraded old old"
 BOTH = {"w": OLD, "x": OLD}

@@ -4,8 +4,8 @@ import pytest
 
 from guards.core.explain.findings import manual_repairs
 from guards.core.explain.remedies import advice
-from tests.core.builders import after
-from tests.permits.polls import STATES, cases, make_poll
+from tests.support.core.builders import after
+from tests.support.gate.polls import STATES, cases, make_poll
 from workflows.live.advice import remedy_steps
 
 ANNOTATE = "kubectl -n default annotate machine {} cluster.x-k8s.io/delete-machine{}"

@@ -10,10 +10,10 @@ from guards.core.gate.machines.accounting import counted, is_open, unavailable, 
 from guards.core.history import PermitChanged
 from guards.core.verdict import Verdict
 from guards.kube.errors import Unreachable
-from tests.core.builders import NOON, after
 from tests.permits.api_server import NAME
-from tests.permits.polls import OLD, cases, make_poll, override, permit
 from tests.permits.test_gatekeeper import CP1, W2, WRITE, Step
+from tests.support.core.builders import NOON, after
+from tests.support.gate.polls import OLD, cases, make_poll, override, permit
 
 RARELY = Verdict(None, "waiting.", poll_within=timedelta(hours=1))
 

@@ -7,8 +7,8 @@ import pytest
 
 from guards.core.gate import commands
 from guards.parameters import Scope
-from tests.permits.polls import OLD, make_poll, pool_of
 from tests.permits.test_holds import SUBMIT, check
+from tests.support.gate.polls import OLD, make_poll, pool_of
 
 
 @pytest.mark.parametrize(

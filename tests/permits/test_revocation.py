@@ -11,9 +11,9 @@ from guards.core.replacements import Records
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.lease.annotations import OUTCOME
 from guards.runner.revocation import revoke, revoke_all, try_attention
-from tests.core.builders import NOON, after
 from tests.permits.api_server import ATTENTION, NAME, ApiServer
-from tests.permits.polls import OLD, cases, permit
+from tests.support.core.builders import NOON, after
+from tests.support.gate.polls import OLD, cases, permit
 
 WRITE = "update RolloutPermit"
 NOT_REVOKED = "; permits could not be revoked, so one more machine may go: "

@@ -8,8 +8,8 @@ from guards.core.gate.transitions import granted, narrowed, next_deadline, revok
 from guards.core.history import ReplacementChanged
 from guards.core.replacements import Records
 from guards.core.rollout.messages.machine_events import replacement_events
-from tests.core.builders import NOON, after
-from tests.permits.polls import OLD, cases, make_poll, permit, record
+from tests.support.core.builders import NOON, after
+from tests.support.gate.polls import OLD, cases, make_poll, permit, record
 
 CP1, CP2, W2 = permit("cp-1"), permit("cp-2"), permit("w-old", 2)
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from guards.core.model import Strategy
-from tests.core.builders import CP, WORKERS, pool, snapshot
+from tests.support.core.builders import CP, WORKERS, pool, snapshot
 from workflows.plan.commit import Change, applied
 
 WHY = ("version v1.35.0 → v1.35.1",)

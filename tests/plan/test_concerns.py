@@ -15,8 +15,8 @@ from guards.shared.naming import lease_name
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from tests.plan.test_screens import next_roll
-from tests.status.world import Person, parameters, reader, supervised, world
-from tests.talos.pki import NOW
+from tests.support.status.world import Person, parameters, reader, supervised, world
+from tests.support.talos.pki import NOW
 from tests.talos.test_certificate import TALOS
 from workflows.plan.ahead import Ahead, certificate_ends, look_ahead
 from workflows.plan.concerns import concerns

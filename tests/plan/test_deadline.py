@@ -9,7 +9,7 @@ from guards.kube.access import WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.ports import Object
 from guards.simulator.scenarios import WORKERS
 from tests.plan.test_screens import next_roll
-from tests.status.world import Person, parameters, reader
+from tests.support.status.world import Person, parameters, reader
 from workflows.live.insight import Level
 from workflows.plan.ahead import Ahead, look_ahead
 from workflows.plan.concerns import concerns

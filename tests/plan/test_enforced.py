@@ -9,10 +9,10 @@ import yaml
 
 from guards.core.lease_state import Pace
 from guards.core.permits import Gate
-from tests.cli.conftest import ROOT
 from tests.plan.test_files import newer
-from tests.status.world import Person, parameters, reader
-from tests.verify.trees import CLUSTER, KUSTOMIZED, committed, written
+from tests.support.cli.fixtures import ROOT
+from tests.support.status.world import Person, parameters, reader
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, written
 from workflows import template
 from workflows.live.mode import Mode
 from workflows.live.progress import Source, Usual, time_left

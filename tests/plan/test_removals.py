@@ -9,10 +9,10 @@ import pytest
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.plan.test_enforced import GATED
 from tests.plan.test_files import newer
-from tests.status.world import parameters, reader, world
+from tests.support.status.world import parameters, reader, world
+from tests.support.verify.trees import CLUSTER, committed, written
 from tests.verify import test_topology as topology
 from tests.verify.test_pruned import ARGO, FLUX, RENAMED
-from tests.verify.trees import CLUSTER, committed, written
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Commits, Plan, of_cluster, of_files
 from workflows.plan.files import Files, read

@@ -12,9 +12,9 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
-from tests.status.ended import ended
 from tests.status.test_screens import watched
-from tests.status.world import Person, parameters, reader, world
+from tests.support.status.ended import ended
+from tests.support.status.world import Person, parameters, reader, world
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Plan, of_cluster
 from workflows.plan.markdown import markdown

@@ -8,7 +8,7 @@ import yaml
 from tests.checks.test_config import METAL, POOL, query
 from tests.plan.test_enforced import GATED, change
 from tests.plan.test_files import newer
-from tests.verify.trees import CLUSTER
+from tests.support.verify.trees import CLUSTER
 from workflows import template
 from workflows.plan.document import Commits, of_files
 from workflows.site import load

@@ -18,11 +18,11 @@ from guards.probes import images as probe
 from guards.probes.context import Context
 from guards.probes.image_lookup import REDIRECTS
 from guards.shared.preconditions import valid_waiver
-from tests.checks.sources import AUTHORITY, TLS
-from tests.core.builders import after, old, parameters, pool, snapshot
-from tests.image import registry
-from tests.kube.api.faulty import Faulty, Reply, reply, reset
-from tests.preconditions.workers import Stored, stored, workers
+from tests.support import registry
+from tests.support.api.faulty import Faulty, Reply, reply, reset
+from tests.support.checks.sources import AUTHORITY, TLS
+from tests.support.core.builders import after, old, parameters, pool, snapshot
+from tests.support.probes.workers import Stored, stored, workers
 
 FAILED, UNKNOWN, SKIPPED = Status.FAILED, Status.UNKNOWN, Status.SKIPPED
 SECRET = "hunter2"

@@ -12,8 +12,8 @@ from guards.kube.access import Kind
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.preconditions import Probe
 from tests.checks.test_config import METAL, query
-from tests.core.builders import old, parameters, snapshot
-from tests.preconditions.workers import Stored
+from tests.support.core.builders import old, parameters, snapshot
+from tests.support.probes.workers import Stored
 from workflows import template
 from workflows.manifests.preconditions import CLUSTER_WIDE, rules
 from workflows.plan.preconditions import probed

@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 from guards.shared.rules import PRECONDITIONS
-from tests.preconditions.served import METAL, TALOS, Probing
-from tests.status.world import Person, parameters, reader
+from tests.support.probes.served import METAL, TALOS, Probing
+from tests.support.status.world import Person, parameters, reader
 from workflows.live.mode import Mode
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Plan, of_cluster

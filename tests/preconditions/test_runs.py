@@ -4,10 +4,10 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import faults
-from tests.gate.harness import CP, LEASE, W
-from tests.hooks.argo import BEFORE, START
-from tests.preconditions.served import METAL, TALOS, Probing, ProbingWithHooks
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, HOUR, SOAK, SOAKING, Lab
+from tests.support.hooks.argo import BEFORE, START
+from tests.support.probes.served import METAL, TALOS, Probing, ProbingWithHooks
+from tests.support.rollouts.harness import CP, LEASE, W
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, SOAK, SOAKING, Lab
 
 pytestmark = pytest.mark.thorough
 

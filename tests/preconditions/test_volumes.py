@@ -19,13 +19,13 @@ from guards.shared.preconditions import PER_MACHINE, Probe, parse_probes
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import DISRUPTION_BUDGETS
 from guards.storage.cloudnativepg.profile import profile
-from tests.core.builders import NOON
-from tests.permits.polls import OLD, cases, machine_of, make_poll, record, sets, with_gate
 from tests.preconditions.test_disruption_budgets import budget
 from tests.preconditions.test_rules import permitted, with_results
-from tests.preconditions.workers import Stored, stored
 from tests.records.test_remediation import against
-from tests.storage.cloudnativepg.world import KEPT, World, on, ready
+from tests.support.core.builders import NOON
+from tests.support.gate.polls import OLD, cases, machine_of, make_poll, record, sets, with_gate
+from tests.support.probes.workers import Stored, stored
+from tests.support.storage.cloudnativepg import KEPT, World, on, ready
 
 BOTH = {"preconditions": "localVolumes,storage", "storage": encode_storage([KEPT])}
 NODES = [f"node-{pool}-{number}" for pool in ("cp", "w") for number in (1, 2, 3, 4)]

@@ -12,8 +12,8 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
 from guards.core.rollout.rules.counts import budgets
 from guards.core.run_state import Milestone, Rank, RunState
-from tests.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
-from tests.records.builders import (
+from tests.support.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
+from tests.support.gate.builders import (
     CP_2,
     CP_3,
     CP_POOL,

@@ -6,8 +6,8 @@ import pytest
 
 from guards.core.model import MachineSet, Pool, Snapshot, Strategy
 from guards.core.rollout.rules.exemptions import left_to_delete, with_exemptions
-from tests.core.builders import CP, HEALTHY_CP, WORKERS, machine, old, parameters, pool, snapshot
-from tests.records.builders import CP_KEY, CP_POOL, W_2, WORKER_POOL, WORKERS_KEY
+from tests.support.core.builders import CP, HEALTHY_CP, WORKERS, machine, old, parameters, pool, snapshot
+from tests.support.gate.builders import CP_KEY, CP_POOL, W_2, WORKER_POOL, WORKERS_KEY
 
 ON_DELETE, SURGING = Strategy("OnDelete", None, None), Strategy("RollingUpdate", 1, 2)
 OTHER, OTHER_MACHINE = pool(WORKERS, name="other", uid="other", left_to_delete=2), old("x-1", pool="other")

@@ -12,8 +12,8 @@ from guards.core.heartbeats import Beat, Heartbeats, NodeLease
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from tests.core.builders import deleting, machine
-from tests.records.builders import W_2, W_3, WORKER_POOL, ago, failed, make_poll, ready, removal
+from tests.support.core.builders import deleting, machine
+from tests.support.gate.builders import W_2, W_3, WORKER_POOL, ago, failed, make_poll, ready, removal
 
 W_1 = ready("w-1", 600)
 RUN = {"workflow_namespace": "argo", "workflow_name": "run-1"}

@@ -10,8 +10,8 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
-from tests.core.builders import WORKERS, pool
-from tests.records.builders import (
+from tests.support.core.builders import WORKERS, pool
+from tests.support.gate.builders import (
     BEHIND,
     CEPH,
     CP_2,

@@ -9,8 +9,18 @@ from guards.core.gate.machines.roster import Group, departures, entry_of, groups
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement
-from tests.core.builders import HEALTHY_CP, HEALTHY_WORKERS, LONG_AGO, NOON, WORKERS, deleting, machine, old, pool
-from tests.records.builders import (
+from tests.support.core.builders import (
+    HEALTHY_CP,
+    HEALTHY_WORKERS,
+    LONG_AGO,
+    NOON,
+    WORKERS,
+    deleting,
+    machine,
+    old,
+    pool,
+)
+from tests.support.gate.builders import (
     CP_2,
     CP_3,
     CP_KEY,

@@ -7,8 +7,8 @@ import pytest
 from guards.core.model import Machine
 from guards.core.rollout.rules.counts import budgets, other_budget
 from guards.core.run_state import Milestone, Pin, Rank
-from tests.core.builders import HEALTHY_WORKERS, NOON, WORKERS, deleting, pool, starting
-from tests.records.builders import W_2, W_3, make_poll
+from tests.support.core.builders import HEALTHY_WORKERS, NOON, WORKERS, deleting, pool, starting
+from tests.support.gate.builders import W_2, W_3, make_poll
 
 
 @pytest.mark.parametrize(

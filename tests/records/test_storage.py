@@ -7,8 +7,8 @@ import pytest
 from guards.core.replacements import Cause, Records, Replacement
 from guards.kube.errors import Malformed
 from guards.kube.replacements import parse_records, record_fields, timestamp
-from tests.core.builders import CP, WORKERS
-from tests.records.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
+from tests.support.core.builders import CP, WORKERS
+from tests.support.gate.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
 
 FULL = succeeded(
     "w-0",

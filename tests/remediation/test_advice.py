@@ -16,8 +16,8 @@ from guards.core.remediation.advice import advise, candidate, evidence, note_ans
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case
 from guards.core.run_state import Milestone, Rank, RunState
-from tests.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
-from tests.messages import says
+from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
+from tests.support.messages import says
 
 HOUR = timedelta(hours=1)
 STUCK = down("w-1", addresses=("10.0.0.1",), resource_version="77", kubelet_silent=True)

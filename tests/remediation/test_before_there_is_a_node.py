@@ -5,7 +5,7 @@ import pytest
 from guards.exits import Exit
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.timing import NEVER
-from tests.remediation.bench import Bench
+from tests.support.remediation.bench import Bench
 
 
 @pytest.mark.thorough

@@ -15,8 +15,8 @@ from guards.parameters import Parameters
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.steps import Environment
-from tests.core.builders import after, snapshot
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, with_node
+from tests.support.core.builders import after, snapshot
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, with_node
 
 JUMPS = [timedelta(seconds=s) for s in (31, -31)] + [timedelta(minutes=m) for m in (40, -40)] + [timedelta(days=1)]
 NAME = f"{WORKERS}-4"

@@ -15,9 +15,9 @@ from guards.exits import Exit
 from guards.simulator import LAB, Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.steps import Environment, run_step
-from tests.messages import says
-from tests.remediation.bench import Bench, hang_at_birth
 from tests.remediation.interposed import Counter, Crash, Interposed, crash_at_line
+from tests.support.messages import says
+from tests.support.remediation.bench import Bench, hang_at_birth
 
 NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 ACTING = frozenset(

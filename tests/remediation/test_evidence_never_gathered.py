@@ -14,8 +14,8 @@ from guards.exits import Exit
 from guards.simulator import faults
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.talos.ports import NoCredential
-from tests.driver import Killed
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
+from tests.support.driver import Killed
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
 
 pytestmark = pytest.mark.thorough
 

@@ -11,10 +11,10 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.steps import run_step
-from tests.driver import Killed
-from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
-from tests.remediation.leases import put_lease
-from tests.support import extra_faults
+from tests.support.driver import Killed
+from tests.support.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
+from tests.support.remediation.leases import put_lease
+from tests.support.simulator import extra_faults
 
 WORKER = f"{WORKERS}-4"
 

@@ -17,8 +17,8 @@ from guards.core.poll import Poll
 from guards.core.remediation.advice import Order
 from guards.core.remediation.invariants import Violated, assert_before_act
 from guards.shared.values import Deletion
-from tests.core.builders import CP, NOON, WORKERS, after, machine
-from tests.remediation.stuck_worlds import Stuck, rung, stuck
+from tests.support.core.builders import CP, NOON, WORKERS, after, machine
+from tests.support.remediation.stuck_worlds import Stuck, rung, stuck
 
 SILENT = Unanswered(NoAnswer.UNREACHABLE, "no answer")
 

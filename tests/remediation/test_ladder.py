@@ -9,9 +9,9 @@ from guards.simulator import etcd_faults, faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
-from tests.messages import says
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, next_run, votes, with_node
-from tests.support import extra_faults
+from tests.support.messages import says
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, next_run, votes, with_node
+from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 

@@ -24,12 +24,12 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
-from tests.core.builders import NOON, after, machine, parameters, pool, snapshot
-from tests.core.builders import WORKERS as WORKER_SCOPE
-from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, next_run
 from tests.remediation.interposed import Counter, Interposed
-from tests.remediation.leases import put_lease, stored
-from tests.support import extra_faults
+from tests.support.core.builders import NOON, after, machine, parameters, pool, snapshot
+from tests.support.core.builders import WORKERS as WORKER_SCOPE
+from tests.support.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, next_run
+from tests.support.remediation.leases import put_lease, stored
+from tests.support.simulator import extra_faults
 
 FAILS_AT = 10 * MINUTE
 """The time at which a second worker goes down, causing an immediate budget violation."""

@@ -25,11 +25,11 @@ from guards.parameters import Parameters, Scope
 from guards.runner.session import LONGEST_SENTENCE, LeaseSession, release
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
-from tests.core.builders import down, machine, old, pool, snapshot
-from tests.messages import says
-from tests.remediation.bench import LEASE_NAME, RUN, UID, Bench
-from tests.remediation.leases import OTHER, held_by_another
-from tests.support import extra_faults
+from tests.support.core.builders import down, machine, old, pool, snapshot
+from tests.support.messages import says
+from tests.support.remediation.bench import LEASE_NAME, RUN, UID, Bench
+from tests.support.remediation.leases import OTHER, held_by_another
+from tests.support.simulator import extra_faults
 
 WORKERS, CONTROL_PLANE = Scope.WORKERS, Scope.CONTROL_PLANE
 

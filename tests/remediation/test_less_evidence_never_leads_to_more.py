@@ -16,8 +16,8 @@ from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Unanswered
 from guards.core.lease_state import Action, State
 from guards.core.model import Ready
 from guards.parameters import SCOPES, Scope
-from tests.core.builders import after
-from tests.remediation.stuck_worlds import Stuck, answer, rung, stuck
+from tests.support.core.builders import after
+from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 
 Change = Callable[[Stuck], Stuck]
 

@@ -7,9 +7,9 @@ from guards.exits import Exit
 from guards.kube.access import MACHINE, Kind
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.steps import Environment, run_step
-from tests.remediation.bench import Bench
 from tests.remediation.interposed import Counter, Interposed
 from tests.remediation.test_crashes import bench_of
+from tests.support.remediation.bench import Bench
 
 
 class Lossy(Interposed):

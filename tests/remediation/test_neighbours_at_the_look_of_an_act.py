@@ -8,8 +8,8 @@ from guards.core.evidence import Answer
 from guards.core.lease_state import Action
 from guards.core.model import Ready
 from guards.parameters import SCOPES, BudgetScope, Scope
-from tests.core.builders import NOON, after, deleting, starting
-from tests.remediation.stuck_worlds import Stuck, answer, rung, stuck
+from tests.support.core.builders import NOON, after, deleting, starting
+from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 
 EACH = pytest.mark.parametrize("action", Action)
 IN_SCOPE = pytest.mark.parametrize("scope", SCOPES)

@@ -11,8 +11,8 @@ from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Ready
 from guards.core.remediation.ladder import Rung
 from guards.core.run_state import Streak
-from tests.core.builders import CP, NOON, WORKERS, after, parameters
-from tests.remediation.stuck_worlds import Stuck, answer, rung, stuck
+from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
+from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 
 SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.9: no route to host")
 

@@ -4,9 +4,9 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
-from tests.driver import Killed
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
-from tests.support import extra_faults
+from tests.support.driver import Killed
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, with_node
+from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 NAME = f"{WORKERS}-4"

@@ -7,7 +7,7 @@ import pytest
 from guards.core.evidence import NoAnswer, Unanswered
 from guards.core.lease_state import Action
 from guards.parameters import SCOPES, Scope
-from tests.remediation.stuck_worlds import rung, stuck
+from tests.support.remediation.stuck_worlds import rung, stuck
 
 
 @pytest.mark.parametrize("action", Action)

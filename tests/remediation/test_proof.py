@@ -12,7 +12,7 @@ from guards.core.poll import Poll
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
 from guards.core.run_state import RunState, Streak
-from tests.core.builders import (
+from tests.support.core.builders import (
     CLUSTER,
     CP,
     HEALTHY_CP,

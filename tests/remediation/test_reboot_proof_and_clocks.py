@@ -13,8 +13,8 @@ from guards.core.run_state import RunState, Streak
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
-from tests.core.builders import NOON, after, down, machine, parameters, snapshot
-from tests.remediation.bench import Bench, hang_at_birth, with_node
+from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
+from tests.support.remediation.bench import Bench, hang_at_birth, with_node
 
 STUCK = down("w-1", addresses=("10.0.0.1",))
 BEFORE = after(-3 * 86_400)

@@ -10,7 +10,7 @@ from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth
 
 CP, WORKER = f"{CONTROL_PLANE}-4", f"{WORKERS}-4"
 Lever = Callable[[Simulation], object]

@@ -13,9 +13,9 @@ from guards.kube.lease.annotations import annotations, lease_state_of
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
-from tests.core.builders import NOON, after, down, machine, snapshot
-from tests.driver import Killed
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill, next_run, with_node
+from tests.support.core.builders import NOON, after, down, machine, snapshot
+from tests.support.driver import Killed
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, next_run, with_node
 
 NAME = f"{WORKERS}-4"
 QUICK = {"stuckAfter": "5m", "workersTimeout": "60m"}

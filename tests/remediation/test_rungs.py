@@ -14,7 +14,7 @@ from guards.core.remediation.advice import advise, stuck_since
 from guards.core.remediation.ladder import Rung, is_itself, rung
 from guards.core.run_state import Milestone, Progress, Rank, RunState
 from guards.core.verdict import Finding
-from tests.core.builders import LONG_AGO, NOON, down, machine, old, parameters, snapshot
+from tests.support.core.builders import LONG_AGO, NOON, down, machine, old, parameters, snapshot
 
 HOUR = timedelta(hours=1)
 NO_ACTS = LeaseState()

@@ -17,7 +17,7 @@ from guards.core.remediation.ladder import Rung, rung
 from guards.core.remediation.objections import Case, may_come_up, objections
 from guards.core.run_state import RunState
 from guards.talos.no_answer import silent
-from tests.core.builders import NOON, after, down, machine, parameters, snapshot
+from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 
 STUCK = down("w-1", addresses=("10.0.0.1",), kubelet_silent=True)
 OTHERS = (machine("w-2"), machine("w-3"))

@@ -11,8 +11,8 @@ from guards.simulator import faults
 from guards.simulator.etcd import EtcdMember
 from guards.simulator.scenarios import CONTROL_PLANE
 from guards.simulator.simulation import Simulation
-from tests.driver import Killed
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, in_etcd, kill
+from tests.support.driver import Killed
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, in_etcd, kill
 
 NEW = f"{CONTROL_PLANE}-4"
 

@@ -14,10 +14,10 @@ from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Unreachable
 from guards.simulator.scenarios import WORKERS
-from tests.core import builders
-from tests.core.builders import NOON, after, down, machine, parameters, snapshot, stale
-from tests.driver import Killed
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth, kill
+from tests.support.core import builders
+from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot, stale
+from tests.support.driver import Killed
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill
 
 
 @pytest.mark.thorough

@@ -11,10 +11,10 @@ from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.scenarios import WORKERS
 from guards.steps import Environment, run_step
-from tests.remediation.bench import with_node
 from tests.remediation.interposed import Counter, Interposed
 from tests.remediation.test_crashes import bench_of
 from tests.remediation.test_withheld import run
+from tests.support.remediation.bench import with_node
 
 pytestmark = pytest.mark.thorough
 

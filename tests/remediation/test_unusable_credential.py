@@ -10,8 +10,8 @@ from guards.exits import Exit
 from guards.simulator import SimulatedTalos
 from guards.simulator.scenarios import WORKERS
 from guards.talos.ports import BadCredential
-from tests.gate.harness import Cluster
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth
+from tests.support.rollouts.harness import Cluster
 
 pytestmark = pytest.mark.thorough
 

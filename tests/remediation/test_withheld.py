@@ -25,13 +25,13 @@ from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from guards.simulator.stored import Stored
 from guards.steps import Environment, run_step
-from tests.core.builders import down, snapshot
-from tests.messages import says
-from tests.remediation.bench import LEASE_NAME, RUN, UID, Bench
 from tests.remediation.interposed import Counter, Interposed
-from tests.remediation.leases import OTHER, held_by_another, stored
 from tests.remediation.test_crashes import bench_of
-from tests.support import extra_faults
+from tests.support.core.builders import down, snapshot
+from tests.support.messages import says
+from tests.support.remediation.bench import LEASE_NAME, RUN, UID, Bench
+from tests.support.remediation.leases import OTHER, held_by_another, stored
+from tests.support.simulator import extra_faults
 
 STUCK = f"{WORKERS}-4"
 

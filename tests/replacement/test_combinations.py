@@ -6,8 +6,8 @@ import pytest
 
 from guards.kube.errors import Conflict, Unreachable
 from guards.simulator import faults
-from tests.replacement.lab import CLOSED_WINDOW, HOUR, LONG_SOAK, PATIENT, SOAK, SOAKING, Lab, canary
-from tests.support import extra_faults, permit_edits
+from tests.support.rollouts.lab import CLOSED_WINDOW, HOUR, LONG_SOAK, PATIENT, SOAK, SOAKING, Lab, canary
+from tests.support.simulator import extra_faults, permit_edits
 
 pytestmark = pytest.mark.thorough
 

@@ -6,10 +6,10 @@ import pytest
 
 from guards.simulator import community_faults, etcd_faults, faults
 from guards.simulator.timing import NEVER
-from tests.gate.harness import NEW
-from tests.replacement.lab import APPROVAL, DAY, HOUR, IN_PLACE, PATIENT, SOAKING, Lab, OtherControlPlane, canary
 from tests.replacement.test_notifications import queued
-from tests.support import extra_faults, permit_edits
+from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import APPROVAL, DAY, HOUR, IN_PLACE, PATIENT, SOAKING, Lab, OtherControlPlane, canary
+from tests.support.simulator import extra_faults, permit_edits
 
 
 def every(lab, seconds, action):

@@ -7,8 +7,8 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.replacement.lab import LONG_SOAK, Lab, OtherControlPlane
-from tests.support import permit_edits
+from tests.support.rollouts.lab import LONG_SOAK, Lab, OtherControlPlane
+from tests.support.simulator import permit_edits
 
 EXEMPT = {"exempt": "workers/cloud"}
 MINOR = "v1.36.0"

@@ -5,8 +5,8 @@ import pytest
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab
-from tests.support import gaps
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab
+from tests.support.simulator import gaps
 
 HOLDS = {"check": {}, "window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL}
 each_hold = pytest.mark.parametrize("hold", HOLDS)

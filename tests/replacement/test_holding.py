@@ -6,8 +6,8 @@ import pytest
 
 from guards.shared.naming import triggered_workflow
 from guards.simulator import faults
-from tests.replacement.lab import LONG_SOAK, SOAK, SOAKING, Lab, canary
-from tests.support import permit_edits
+from tests.support.rollouts.lab import LONG_SOAK, SOAK, SOAKING, Lab, canary
+from tests.support.simulator import permit_edits
 
 both_waits = pytest.mark.parametrize("wait", ["soak", "check"])
 

@@ -6,9 +6,9 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.gate.harness import LEASE
-from tests.replacement.lab import IN_PLACE, LONG_SOAK, SOAK, SOAKING, STABLE, Lab, in_place
-from tests.support import extra_faults, permit_edits
+from tests.support.rollouts.harness import LEASE
+from tests.support.rollouts.lab import IN_PLACE, LONG_SOAK, SOAK, SOAKING, STABLE, Lab, in_place
+from tests.support.simulator import extra_faults, permit_edits
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 

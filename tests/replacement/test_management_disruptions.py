@@ -11,10 +11,10 @@ from guards import start
 from guards.flags import Command
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.simulator import faults
-from tests.gate.harness import LEASE, Abandoned
-from tests.hooks.argo import AFTER, Hooked
-from tests.replacement.lab import PATIENT, SOAK, SOAKING, Lab
-from tests.support import extra_faults, lags, permit_edits
+from tests.support.hooks.argo import AFTER, Hooked
+from tests.support.rollouts.harness import LEASE, Abandoned
+from tests.support.rollouts.lab import PATIENT, SOAK, SOAKING, Lab
+from tests.support.simulator import extra_faults, lags, permit_edits
 
 
 class Disrupted(Lab):

@@ -6,7 +6,7 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, LONG_SOAK, Lab
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, LONG_SOAK, Lab
 
 RARE_POLLS = {"pollInterval": "10m", "scope": "workers", "workersTimeout": "3h"}
 
@@ -28,7 +28,7 @@ def queued(lab: Lab, **parameters: str):
 
 @pytest.mark.thorough
 def test_check_that_never_passes_notifies_within_an_hour_and_again_daily(monkeypatch):
-    monkeypatch.setattr("tests.gate.harness.DEADLOCK", NEVER)
+    monkeypatch.setattr("tests.support.rollouts.harness.DEADLOCK", NEVER)
     lab = failing_check()
     lab.at(5 * HOUR, lab.kill_pod)
     lab.at(20 * HOUR, lab.kill_pod)

@@ -9,9 +9,9 @@ import pytest
 
 from guards.simulator import LAB, faults
 from guards.simulator.deployments import sets_of
-from tests.gate.harness import NEW
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
-from tests.support import extra_faults, permit_edits
+from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
+from tests.support.simulator import extra_faults, permit_edits
 
 FAST_CONTROLLERS = replace(LAB, latency=(0.02, 0.05))
 

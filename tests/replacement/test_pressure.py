@@ -7,8 +7,8 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults, lifecycle
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab, canary
-from tests.support import extra_faults, gaps
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab, canary
+from tests.support.simulator import extra_faults, gaps
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 REQUIRED = {"requiredConditions": "BootstrapConfigReady"}

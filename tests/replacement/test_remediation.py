@@ -5,9 +5,9 @@ needs no permit.
 import pytest
 
 from guards.simulator.fault import hang_at_birth
-from tests.gate.harness import NEW
-from tests.replacement.lab import LONG_SOAK, Lab
-from tests.support import extra_faults
+from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import LONG_SOAK, Lab
+from tests.support.simulator import extra_faults
 
 REMEDIATING = {
     "maxRemediations": "2", "stuckAfter": "2m", "controlPlaneTimeout": "30m", "workersTimeout": "30m",

@@ -6,8 +6,8 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAK, SOAKING, Lab, canary
-from tests.support import extra_faults
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAK, SOAKING, Lab, canary
+from tests.support.simulator import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 

@@ -6,8 +6,8 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
-from tests.replacement.lab import REPAIR, STABLE, Lab
-from tests.support import extra_faults
+from tests.support.rollouts.lab import REPAIR, STABLE, Lab
+from tests.support.simulator import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 FAILURE = 150

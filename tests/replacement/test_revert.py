@@ -8,8 +8,8 @@ import pytest
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from guards.simulator.timing import NEVER
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, IN_PLACE, LONG_SOAK, REPAIR, Lab, in_place
-from tests.support import extra_faults
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, IN_PLACE, LONG_SOAK, REPAIR, Lab, in_place
+from tests.support.simulator import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 

@@ -5,8 +5,8 @@ run.
 import pytest
 
 from guards.simulator import faults
-from tests.replacement.lab import APPROVAL, HOUR, LONG_SOAK, Lab
-from tests.support import extra_faults
+from tests.support.rollouts.lab import APPROVAL, HOUR, LONG_SOAK, Lab
+from tests.support.simulator import extra_faults
 
 
 def blip(lab: Lab, start: float, *names: str) -> float:

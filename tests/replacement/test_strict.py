@@ -3,10 +3,10 @@
 import pytest
 
 from guards.simulator import faults
-from tests.hooks.argo import AFTER, BEFORE, END, START, Hooked
-from tests.replacement.lab import HOUR, REPAIR, SOAK, SOAKING, Lab
 from tests.replacement.test_way_out import SETTINGS, lose_host
-from tests.support import strict
+from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked
+from tests.support.rollouts.lab import HOUR, REPAIR, SOAK, SOAKING, Lab
+from tests.support.simulator import strict
 
 pytestmark = pytest.mark.thorough
 

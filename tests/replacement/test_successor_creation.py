@@ -7,9 +7,9 @@ import pytest
 from guards.simulator import faults
 from guards.simulator.deployments import sets_of
 from guards.simulator.timing import NEVER
-from tests.gate.harness import NEW
-from tests.replacement.lab import LONG_SOAK, REPAIR, SOAKING, Lab
-from tests.support import extra_faults
+from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import LONG_SOAK, REPAIR, SOAKING, Lab
+from tests.support.simulator import extra_faults
 
 TOO_NEW = "v1.36.0"
 

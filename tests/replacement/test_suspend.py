@@ -4,8 +4,8 @@ count as an approval.
 
 import pytest
 
-from tests.gate.watched import WatchedRun
-from tests.replacement.lab import APPROVAL, HOUR, Lab, canary
+from tests.support.rollouts.lab import APPROVAL, HOUR, Lab, canary
+from tests.support.rollouts.watched import WatchedRun
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 

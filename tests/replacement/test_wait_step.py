@@ -8,10 +8,10 @@ from guards.kube.argo import suspensions, timelines
 from guards.kube.argo.nodes import pods_of, read_steps
 from guards.shared.naming import triggered_workflow
 from guards.simulator import faults
-from tests.gate.harness import LEASE
-from tests.gate.watched import WatchedRun
-from tests.replacement.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab
-from tests.support import permit_edits
+from tests.support.rollouts.harness import LEASE
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab
+from tests.support.rollouts.watched import WatchedRun
+from tests.support.simulator import permit_edits
 
 WINDOW = {"windows": CLOSED_WINDOW}
 SOON = {"windows": "mon 00:20 6h"}

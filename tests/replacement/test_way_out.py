@@ -3,9 +3,9 @@
 import pytest
 
 from guards.simulator import faults
-from tests.gate.harness import NEW
-from tests.replacement.lab import IN_PLACE, PATIENT, Lab, canary, in_place
-from tests.support import extra_faults
+from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import IN_PLACE, PATIENT, Lab, canary, in_place
+from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 

@@ -15,11 +15,11 @@ from guards.shared.check_specs import encode
 from guards.shared.naming import run_metadata
 from guards.simulator import LAB, Simulation
 from guards.simulator.records import Pool, Template
-from tests.gate.harness import Abandoned
-from tests.gate.kubelets import Connected
-from tests.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
 from tests.replicated.scenario import Scenario
-from tests.support import strict
+from tests.support.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
+from tests.support.rollouts.harness import Abandoned
+from tests.support.rollouts.kubelets import Connected
+from tests.support.simulator import strict
 
 SLOW = replace(LAB, provision=(30, 60), boot=(20, 40), ready=(10, 40), drain=(5, 40), shutdown=(10, 30))
 POD_START = 5
@@ -254,7 +254,7 @@ class Workflow(HookedRun):
         cluster.pod = verb
         cluster.announce("pod-started")
         try:
-            with patch("tests.gate.harness.StringIO", lambda: _Log(cluster.on_log)):
+            with patch("tests.support.rollouts.harness.StringIO", lambda: _Log(cluster.on_log)):
                 result = super().step(verb)
         finally:
             cluster.pod = cluster.fate = None

@@ -6,14 +6,14 @@ from random import Random
 
 from guards.simulator import faults, lifecycle
 from guards.simulator.records import MachineRecord, Pool
-from tests.driver import Killed
-from tests.hooks.argo import AFTER, BEFORE, Call
 from tests.replicated.cluster import Workflow
 from tests.replicated.recorder import Recorder
 from tests.replicated.repository import Repository, flaw_of
 from tests.replicated.scenario import Disturbance
 from tests.replicated.terminal import Terminal
-from tests.support import extra_faults
+from tests.support.driver import Killed
+from tests.support.hooks.argo import AFTER, BEFORE, Call
+from tests.support.simulator import extra_faults
 
 CLUSTER = "--cluster homelab"
 

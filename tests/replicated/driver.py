@@ -5,7 +5,6 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from io import StringIO
 
-from tests.gate.harness import NEW
 from tests.replicated.cluster import TIMEOUT, ConnectedCluster, SlowCluster, Workflow
 from tests.replicated.disturbances import Disturber
 from tests.replicated.model import facts
@@ -15,6 +14,7 @@ from tests.replicated.recorder import Recorder
 from tests.replicated.repository import Repository
 from tests.replicated.scenario import Scenario
 from tests.replicated.terminal import Terminal
+from tests.support.rollouts.harness import NEW
 
 MAX_RUNS = 20
 MAX_ACTIVITY = 6 * HOUR

@@ -20,7 +20,7 @@ from tests.replicated.recorder import Recorder
 from tests.replicated.repository import Repository
 from tests.replicated.terminal import Terminal
 from tests.replicated.typist import Typist
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
 
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""

@@ -7,7 +7,7 @@ from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.replicated.cluster import SlowCluster
 from tests.replicated.scenario import BAD_SPECS, LONG_SOAK
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
 
 
 def flaw_of(template: Template) -> str:

@@ -8,7 +8,7 @@ from tests.replicated.advice import Printed, Rank, commands_in
 from tests.replicated.model.facts import Action
 from tests.replicated.recorder import Recorder
 from tests.replicated.terminal import Terminal
-from tests.support import permit_edits
+from tests.support.simulator import permit_edits
 
 
 class Typist:

@@ -19,8 +19,8 @@ from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
 from guards.talos.client import PORT
 from guards.talos.ports import Refused, Unproven
-from tests.talos.apid import METHODS, Apid, Machines, context, machine_status, stat
-from tests.talos.pki import Authority
+from tests.support.talos.apid import METHODS, Apid, Machines, context, machine_status, stat
+from tests.support.talos.pki import Authority
 
 SIMULATED = "10.90."
 SERVERS = 6

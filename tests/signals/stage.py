@@ -19,11 +19,11 @@ from guards.kube.lease.annotations import lease_state_of
 from guards.parameters import KNOBS
 from guards.simulator import LAB, Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
-from tests.kube.api.canary import TOKEN
-from tests.remediation.bench import LEASE_NAME, UID, Bench, hang_at_birth
-from tests.signals.management import Management
 from tests.signals.metal import Metal
-from tests.talos.pki import Authority, talosconfig
+from tests.support.api.canary import TOKEN
+from tests.support.remediation.bench import LEASE_NAME, UID, Bench, hang_at_birth
+from tests.support.simulator.management import Management
+from tests.support.talos.pki import Authority, talosconfig
 
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]

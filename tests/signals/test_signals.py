@@ -19,9 +19,9 @@ import pytest
 
 from guards.core.lease_state import Action, RemediationRecord, State
 from guards.exits import Exit
-from tests.kube.api.canary import leaks
-from tests.remediation.bench import UID
 from tests.signals.stage import NEW, Arrived, Stage
+from tests.support.api.canary import leaks
+from tests.support.remediation.bench import UID
 
 GRACE = 30
 """The seconds that a step's process may take to exit after SIGTERM: Kubernetes' default grace period.

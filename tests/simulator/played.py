@@ -2,7 +2,7 @@
 
 from functools import cache
 
-from tests.support.rehearsals import example
+from tests.support.simulator.rehearsals import example
 from workflows.rehearse.play import rehearse
 from workflows.rehearse.rehearsal import Rehearsal
 

@@ -10,7 +10,7 @@ from guards.kube.errors import Conflict, Forbidden, Invalid
 from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING, GATE_LIVE
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.deployments import sets_of
-from tests.support import permit_edits
+from tests.support.simulator import permit_edits
 
 
 @pytest.fixture

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.gate.harness import NEW
-from tests.replacement.lab import LONG_SOAK
 from tests.replacement.test_remediation import deleted, hung_successor, served_then_failed
+from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import LONG_SOAK
 
 pytestmark = pytest.mark.thorough
 

@@ -8,9 +8,9 @@ from guards.core.evidence import EtcdView, NoAnswer, Unanswered
 from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from guards.simulator.timing import NEVER
-from tests.simulator.conftest import NAMESPACE, Recording, run_until_rolled
-from tests.simulator.machines import delete, reboot, target, view
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
+from tests.support.simulator.machines import delete, reboot, target, view
+from tests.support.simulator.reading import NAMESPACE, Recording, run_until_rolled
 
 CP = "homelab-cp"
 

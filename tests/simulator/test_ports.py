@@ -25,7 +25,7 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unreachable
 from guards.parameters import Parameters
 from guards.simulator import LAB, Simulation, faults
-from tests.simulator.conftest import CLUSTER_LABEL, NAMESPACE, machines, ready
+from tests.support.simulator.reading import CLUSTER_LABEL, NAMESPACE, machines, ready
 
 METAL_MACHINE = infrastructure_kind("MetalMachineTemplate", INFRASTRUCTURE, "v1alpha3")
 WORKERS = "homelab-workers"

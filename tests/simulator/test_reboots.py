@@ -10,9 +10,9 @@ from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.simulator.records import MachineRecord, RebootFault
 from guards.simulator.timing import NEVER
 from guards.talos.ports import NotConnected, Refused, Unproven
-from tests.simulator.conftest import NAMESPACE, machines, ready
-from tests.simulator.machines import answer, delete, itself, reboot, target
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
+from tests.support.simulator.machines import answer, delete, itself, reboot, target
+from tests.support.simulator.reading import NAMESPACE, machines, ready
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 OLD, NEW = f"{WORKERS}-1", f"{WORKERS}-4"

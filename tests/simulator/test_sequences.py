@@ -5,8 +5,8 @@ import pytest
 from guards.kube.access import MACHINE_SET, TALOS_CONTROL_PLANE
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.timing import NEVER
-from tests.simulator.conftest import NAMESPACE, Recording, machines, run_until_rolled
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
+from tests.support.simulator.reading import NAMESPACE, Recording, machines, run_until_rolled
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 SLOT = [(1, 0, 3), (1, 1, 3), (0, 0, 2), (0, 1, 3), (0, 0, 3)]

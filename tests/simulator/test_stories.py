@@ -11,7 +11,7 @@ import pytest
 from guards.shared.rules import OBJECTIONS, QUORUM, RULES
 from guards.simulator.catalogue import FAULTS
 from tests.simulator.played import story
-from tests.support.rehearsals import NOT_PLAYED
+from tests.support.simulator.rehearsals import NOT_PLAYED
 from workflows.rehearse.brief import WIDTH, text
 from workflows.rehearse.own import BY_RULE
 from workflows.rehearse.show import timeline

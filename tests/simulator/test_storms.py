@@ -4,7 +4,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.rate_limit import WATCHES
-from tests.simulator.storms import busiest, lists_in_a_storm
+from tests.support.simulator.storms import busiest, lists_in_a_storm
 
 ALLOWED = 150 - (WATCHES[0] + 10 * WATCHES[1])
 """The list requests that a step may send in ten minutes without rollout progress: 15 a minute, minus watch requests."""

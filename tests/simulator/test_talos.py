@@ -9,9 +9,9 @@ from guards.kube.access import MACHINE
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.simulator.timing import NEVER
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, TalosMachines
-from tests.simulator.conftest import NAMESPACE
-from tests.simulator.machines import answer, reboot, target
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
+from tests.support.simulator.machines import answer, reboot, target
+from tests.support.simulator.reading import NAMESPACE
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 ALL = [*(f"{CP}-{n}" for n in (1, 2, 3)), *(f"{WORKERS}-{n}" for n in (1, 2, 3))]

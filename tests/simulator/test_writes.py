@@ -8,8 +8,8 @@ from guards.kube.access import EVENT, LEASE, MACHINE, WORKFLOW
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound, Unreachable
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.simulation import RUN_NAMESPACE
-from tests.simulator.conftest import NAMESPACE, machines, run_until_rolled
-from tests.support import extra_faults
+from tests.support.simulator import extra_faults
+from tests.support.simulator.reading import NAMESPACE, machines, run_until_rolled
 
 WORKERS = "homelab-workers"
 NAME = "capi-rollout-homelab"

@@ -14,8 +14,8 @@ from guards.core.run_state import RunState
 from guards.kube.access import MACHINE_SET, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
-from tests.core.builders import CLUSTER, after, deleting, down, machine, old, parameters, snapshot
-from tests.status.world import Person, reader, world
+from tests.support.core.builders import CLUSTER, after, deleting, down, machine, old, parameters, snapshot
+from tests.support.status.world import Person, reader, world
 from workflows.pause.armed import armed, to_pause
 
 CP, WORKERS = "homelab-cp", "homelab-workers"

@@ -14,7 +14,7 @@ from guards.simulator import faults
 from guards.simulator.deletion import delete
 from guards.simulator.deployments import create_set
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
-from tests.status.world import Person, poller, world
+from tests.support.status.world import Person, poller, world
 from workflows.pause import pause
 from workflows.pause.command import goes_on
 

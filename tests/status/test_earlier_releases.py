@@ -16,8 +16,8 @@ from guards.core.model import Machine
 from guards.kube import legacy
 from guards.kube.argo.event_output import output
 from guards.kube.lease.annotations import lease_state_of
-from tests.core.builders import machine
-from tests.status.world import reader, world
+from tests.support.core.builders import machine
+from tests.support.status.world import reader, world
 from workflows.live.run import read_run
 from workflows.report.compose import compose
 from workflows.report.record import Line, Report, Slot

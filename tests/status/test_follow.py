@@ -9,7 +9,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden
 from guards.simulator.simulation import RUN_NAMESPACE
-from tests.status.world import RUN, node, put, reader, run, world
+from tests.support.status.world import RUN, node, put, reader, run, world
 from workflows.live.document import Status, document
 from workflows.status.follow import changes, follow
 

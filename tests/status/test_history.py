@@ -14,10 +14,10 @@ from guards.output import event_log
 from guards.output.journal import Journal
 from guards.simulator.scenarios import NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
-from tests.core.builders import after
-from tests.driver import Killed
-from tests.status.ended import ended, finish
-from tests.status.world import RUN, Person, parameters, reader, world
+from tests.support.core.builders import after
+from tests.support.driver import Killed
+from tests.support.status.ended import ended, finish
+from tests.support.status.world import RUN, Person, parameters, reader, world
 from workflows.live.run import read_run
 from workflows.report.compose import compose
 from workflows.report.record import Report

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from guards.kube.argo.nodes import read_steps
-from tests.status.world import node, run
+from tests.support.status.world import node, run
 from workflows.live.run import Run, read_run
 
 MACHINE = "run[1].control-plane[0].rounds[0].round(0:1)[1].machine"

@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 from rich.text import Text
 
-from tests.status.world import reader, world
+from tests.support.status.world import reader, world
 from workflows.live.document import document
 from workflows.status.show import shown
 from workflows.terminal.console import say

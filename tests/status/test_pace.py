@@ -10,7 +10,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.tracking.timings import POOLS, learnt, pace
 from guards.core.run_state import Milestone, Rank, RunState
 from guards.kube.lease.annotations import PACE, annotations, lease_state_of
-from tests.core.builders import (
+from tests.support.core.builders import (
     CP,
     LONG_AGO,
     NOON,

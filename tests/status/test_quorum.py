@@ -8,8 +8,8 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, Ready
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState
-from tests.core import builders
-from tests.core.builders import CLUSTER, CP, NOON, WORKERS, after, deleting, pool, snapshot, stale, starting
+from tests.support.core import builders
+from tests.support.core.builders import CLUSTER, CP, NOON, WORKERS, after, deleting, pool, snapshot, stale, starting
 from workflows.live.situation import Situation
 from workflows.status.explain import explanation
 

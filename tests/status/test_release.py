@@ -7,7 +7,7 @@ import pytest
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.run_state import RunState
-from tests.core.builders import CP, NOON, WORKERS, old, parameters, pool, snapshot
+from tests.support.core.builders import CP, NOON, WORKERS, old, parameters, pool, snapshot
 from workflows.pause.release import command, in_parallel, selected
 from workflows.terminal.console import Problem
 

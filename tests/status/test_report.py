@@ -20,8 +20,8 @@ from guards.core.lease_state import Action, LeaseState, RemediationRecord
 from guards.core.lease_state import State as Known
 from guards.kube.access import EVENT, LEASE
 from guards.kube.errors import Forbidden
-from tests.status.ended import ended
-from tests.status.world import RUN, Person, node, put, reader, run, world
+from tests.support.status.ended import ended
+from tests.support.status.world import RUN, Person, node, put, reader, run, world
 from workflows.report.compose import compose
 from workflows.report.page import page
 from workflows.report.record import Report, Slot

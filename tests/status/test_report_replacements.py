@@ -10,9 +10,9 @@ from guards.core.replacements import Cause, Records, Replacement
 from guards.kube.argo.history import History
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
-from tests.core.builders import after
-from tests.status.ended import finish
 from tests.status.test_history import later, rolling, stored
+from tests.support.core.builders import after
+from tests.support.status.ended import finish
 from workflows.report.replacements import replacements
 from workflows.report.text import lines
 

@@ -17,8 +17,8 @@ from jsonschema import Draft202012Validator
 
 from guards.simulator import Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, commit
-from tests.status.ended import ended
-from tests.status.world import RUN, node, put, reader, run, supervised, world
+from tests.support.status.ended import ended
+from tests.support.status.world import RUN, node, put, reader, run, supervised, world
 from workflows.live.document import document, in_order_of_age
 from workflows.live.insight import ours
 from workflows.live.screen import screen

@@ -15,7 +15,7 @@ from guards.runner.loop import Poller
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
-from tests.status.world import RUN, parameters, put, reader, run, supervised, world
+from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
 from workflows.live.document import document
 from workflows.live.insights import insights
 from workflows.live.run import read_run

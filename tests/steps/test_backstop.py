@@ -20,8 +20,8 @@ from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
 from guards.runner.backstop import run_backstop
 from guards.shared.naming import run_metadata
-from tests.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
-from tests.messages import says
+from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
+from tests.support.messages import says
 
 GROUP = "/apis/controlplane.cluster.x-k8s.io"
 UID = "2b1c5f0e-5f0c-4a3e-9a55-3d9d1f6e7a10"

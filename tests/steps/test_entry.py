@@ -18,8 +18,8 @@ from guards import start
 from guards.output.journal import Journal
 from guards.parameters import Notify
 from guards.runner.notifier import Receiver
-from tests.core.builders import parameters
-from tests.messages import says
+from tests.support.core.builders import parameters
+from tests.support.messages import says
 
 
 @pytest.fixture(autouse=True)

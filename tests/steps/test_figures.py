@@ -8,7 +8,7 @@ from guards.output.journal import Journal
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
-from tests.remediation.bench import Bench
+from tests.support.remediation.bench import Bench
 
 
 @pytest.mark.thorough

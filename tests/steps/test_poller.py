@@ -14,7 +14,7 @@ from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.output.journal import Journal
 from guards.runner.loop import OutageTooLong, Poller, rest
-from tests.messages import says
+from tests.support.messages import says
 
 BEGIN = datetime(2026, 1, 1, 12, tzinfo=UTC)
 

@@ -9,7 +9,7 @@ import pytest
 from guards.core.evidence import Credential
 from guards.steps.supervision import _may_do, _why_it_only_watches
 from guards.talos.ports import NoCredential
-from tests.core.builders import parameters
+from tests.support.core.builders import parameters
 
 NOW = datetime(2026, 1, 1, 12, tzinfo=UTC)
 POD = {"maxRemediations": "2", "workflowUid": "uid-1", "nodeName": "node-1"}

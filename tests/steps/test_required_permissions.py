@@ -17,11 +17,11 @@ from guards.parameters import Scope
 from guards.simulator import faults
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
-from tests.core.builders import NOON
-from tests.messages import says
-from tests.remediation.bench import RUN, UID, Bench, nodes
 from tests.steps.test_steps import Run
-from tests.support import lags
+from tests.support.core.builders import NOON
+from tests.support.messages import says
+from tests.support.remediation.bench import RUN, UID, Bench, nodes
+from tests.support.simulator import lags
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from guards.shared.naming import triggered_workflow
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
-from tests.core.builders import parameters
+from tests.support.core.builders import parameters
 
 
 @dataclass

@@ -14,8 +14,8 @@ from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Parameters, Scope
 from guards.runner import loop as run
-from tests.core.builders import machine, old, parameters, snapshot
 from tests.steps.test_poller import BEGIN, Counting, poller
+from tests.support.core.builders import machine, old, parameters, snapshot
 
 WAITS = Verdict(None, "workers: w-1 is not Ready", poll_within=timedelta(seconds=7))
 

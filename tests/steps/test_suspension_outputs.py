@@ -9,7 +9,7 @@ import pytest
 from guards.core.verdict import Result, Wait
 from guards.exits import Exit
 from guards.output.journal import Journal
-from tests.core.builders import NOON
+from tests.support.core.builders import NOON
 
 
 @pytest.mark.parametrize(("left", "suspend"), [(None, "indefinite"), (timedelta(days=7, seconds=0.2), "604801s")])

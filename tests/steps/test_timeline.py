@@ -26,8 +26,8 @@ from guards.output.journal import Journal
 from guards.output.timeline import OF_A_RUN, OF_AN_ATTEMPT, Timeline
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
-from tests.core.builders import parameters
 from tests.kube.argo.test_outcome import GO, OK, skipped, step, workflow
+from tests.support.core.builders import parameters
 
 NOW = datetime(2026, 1, 31, 23, 59, 5, tzinfo=UTC)
 SIZES = st.integers(0, 200)

@@ -14,8 +14,8 @@ from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import run_step
-from tests.gate.harness import Cluster
-from tests.remediation.bench import MINUTE, Bench, hang_at_birth
+from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth
+from tests.support.rollouts.harness import Cluster
 
 
 @pytest.fixture(autouse=True)

@@ -4,10 +4,10 @@ import pytest
 
 from guards.shared.hooks import ENTRY, GONE_AT, SKIP
 from guards.shared.storage import encode_storage
-from tests.hooks.argo import AFTER, BEFORE, END, Hooked
-from tests.hooks.typed import type_patch
-from tests.replacement.lab import IN_PLACE
 from tests.storage.test_sequence import WIPED
+from tests.support.hooks.argo import AFTER, BEFORE, END, Hooked
+from tests.support.hooks.typed import type_patch
+from tests.support.rollouts.lab import IN_PLACE
 
 pytestmark = pytest.mark.thorough
 STORAGE, STEP = encode_storage([WIPED]), WIPED.name

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.authoring.conftest import tool  # noqa: F401 - the fixture
-from tests.authoring.hooked import written
-from tests.cli.conftest import Run, folder, run  # noqa: F401 - the fixtures
-from tests.cli.fakeapi import kubeconfig
-from tests.cli.installation import Installation
-from tests.verify.trees import committed
+from tests.support.cli.fakeapi import kubeconfig
+from tests.support.cli.fixtures import Run, folder, run  # noqa: F401 - the fixtures
+from tests.support.cli.installation import Installation
+from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
+from tests.support.export.hooked import written
+from tests.support.verify.trees import committed
 from workflows import Site, export
 from workflows.manifests.hooks import images_in
 

@@ -14,9 +14,9 @@ from guards.shared.storage import ACCESS, encode_storage
 from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
 from guards.storage import pod, trial
 from guards.storage.profile import Profile, Step
-from tests.checks.sources import KEY, TOKEN, Source
-from tests.kube.api.faulty import reply
 from tests.storage.test_sequence import MACHINE, WIPED, node
+from tests.support.api.faulty import reply
+from tests.support.checks.sources import KEY, TOKEN, Source
 
 CHANGER = storage_secret(WIPED.kind)
 PROFILE = Profile(

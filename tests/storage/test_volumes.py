@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.workload_access import LOCAL_VOLUMES
 from guards.storage.volumes import local_volumes
-from tests.storage.cloudnativepg.world import VOLUMES, World, on
+from tests.support.storage.cloudnativepg import VOLUMES, World, on
 
 CSI, LOCAL, HOST_PATH = {"csi": {"driver": "any"}}, {"local": {"path": "/a"}}, {"hostPath": {"path": "/a"}}
 

@@ -13,9 +13,9 @@ import pytest
 from guards.core.evidence import Target
 from guards.talos.client import TalosClient
 from guards.talos.connection import Limits
-from tests.authoring.conftest import tool  # noqa: F401 - the fixture
-from tests.talos.apid import Apid, Machines, context
-from tests.talos.pki import NOW, Authority, talosconfig
+from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
+from tests.support.talos.apid import Apid, Machines, context
+from tests.support.talos.pki import NOW, Authority, talosconfig
 
 PATIENT = Limits(connect=5, handshake=5, call=5, machine=10, round=20)
 """Talos client timeouts that are long enough never to expire in a test, even on a busy host."""

@@ -8,10 +8,10 @@ from grpclib.exceptions import GRPCError
 
 from guards.core.evidence import Answer, EtcdView, Member, NoAnswer, Unanswered, same_host
 from guards.talos import talos_pb2 as talos
-from tests.talos import apid
-from tests.talos.apid import machine_status, peer
+from tests.support.talos import apid
+from tests.support.talos.apid import machine_status, peer
+from tests.support.talos.pki import NOW, talosconfig
 from tests.talos.conftest import Lab, target
-from tests.talos.pki import NOW, talosconfig
 
 UP_FOR = timedelta(hours=1)
 MEMBERS = tuple(Member(number, name, False, (peer(name),)) for number, name in apid.MEMBERS)

@@ -11,7 +11,7 @@ from cryptography.x509.name import _ASN1Type
 from cryptography.x509.oid import NameOID
 
 from guards.talos.certificate import from_der, from_pem, values
-from tests.talos.pki import NOW, Authority
+from tests.support.talos.pki import NOW, Authority
 
 KEY = Ed25519PrivateKey.generate()
 ROLE, NAME, COUNTRY = NameOID.ORGANIZATION_NAME, NameOID.COMMON_NAME, NameOID.COUNTRY_NAME

@@ -17,7 +17,7 @@ from guards.probes.talos_config import talos_config
 from guards.shared.preconditions import Probe
 from guards.simulator import Simulation
 from guards.talos.talosctl import SWITCH
-from tests.status.world import parameters, poller, world
+from tests.support.status.world import parameters, poller, world
 from workflows.plan.preconditions import probed
 
 PLANTED = "hunter"

@@ -11,8 +11,8 @@ import pytest
 
 from guards.talos.connection import CONNECT, GREETING, HANDSHAKE, Connection, Limits, NotHttp2, NotSent
 from guards.talos.talosconfig import judged
-from tests.talos.apid import context
-from tests.talos.pki import NOW, Authority, talosconfig
+from tests.support.talos.apid import context
+from tests.support.talos.pki import NOW, Authority, talosconfig
 from tests.talos.test_greeting import SETTINGS
 from tests.talos.test_talosconfig import FILE
 

@@ -13,10 +13,10 @@ import pytest
 from guards.core.evidence import Answer, NoAnswer
 from guards.talos.client import TalosClient
 from guards.talos.connection import Limits
-from tests.messages import says
-from tests.talos.apid import Apid, context
+from tests.support.messages import says
+from tests.support.talos.apid import Apid, context
+from tests.support.talos.pki import DAY, NOW, Authority, talosconfig
 from tests.talos.conftest import PATIENT, QUICK, Lab, target
-from tests.talos.pki import DAY, NOW, Authority, talosconfig
 from tests.talos.test_no_answer import HOME, asked
 
 Place = Callable[[Lab, str], None]

@@ -13,7 +13,7 @@ from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from tests.authoring.manifests.test_host_permissions import granted, site
-from tests.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
+from tests.support.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
 from tests.talos.test_config_probe import Configured, context, evaluated, script
 from workflows.manifests.preconditions import CLUSTER_WIDE, rules
 from workflows.site import Site

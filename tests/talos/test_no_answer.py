@@ -17,10 +17,10 @@ from guards.core.evidence import Answer, NoAnswer, Unanswered
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
 from guards.talos.connection import Limits
-from tests.talos.apid import Answer as Reply
-from tests.talos.apid import Apid, context, stat
+from tests.support.talos.apid import Answer as Reply
+from tests.support.talos.apid import Apid, context, stat
+from tests.support.talos.pki import DAY, NOW, talosconfig
 from tests.talos.conftest import PATIENT, QUICK, Lab, target
-from tests.talos.pki import DAY, NOW, talosconfig
 
 HOME = "127.0.0.1"
 NO_PROCESSORS = talos.SystemStat(boot_time=1, cpu_total=talos.CPUStat(idle=1))

@@ -17,9 +17,9 @@ from guards.parameters import RebootMode
 from guards.talos import talos_pb2 as talos
 from guards.talos.client import TalosClient
 from guards.talos.ports import NotConnected, Refused, Unproven
-from tests.talos.apid import Apid, context, stat
+from tests.support.talos.apid import Apid, context, stat
+from tests.support.talos.pki import NOW, Authority, talosconfig
 from tests.talos.conftest import PATIENT, QUICK, Lab, target
-from tests.talos.pki import NOW, Authority, talosconfig
 from tests.talos.test_foreign_servers import refusing
 from tests.talos.test_no_answer import hang, silence
 

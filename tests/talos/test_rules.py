@@ -15,7 +15,7 @@ from guards.judge.talos.rendering import rendered
 from guards.judge.talos.rules import RULES
 from guards.shared.located import written
 from guards.talos.talosctl import session
-from tests.talos.samples import (
+from tests.support.talos.samples import (
     ARGUMENTS,
     DISK,
     FAILING,

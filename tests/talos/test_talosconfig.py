@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives import serialization
 from guards.core.evidence import Credential
 from guards.talos.ports import BadCredential, NoCredential
 from guards.talos.talosconfig import judged, load
-from tests.messages import says
-from tests.talos.pki import Authority, Pair, document, talosconfig
+from tests.support.messages import says
+from tests.support.talos.pki import Authority, Pair, document, talosconfig
 
 FILE = Path("/talos/default.homelab")
 BEGIN, END = datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 2, 1, tzinfo=UTC)

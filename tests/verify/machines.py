@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from tests.verify.layout import FOLDER
+from tests.support.verify.layout import FOLDER
 from tests.verify.random_trees import Files
 
 PARTS = ("cluster", "config", "workers", "storage", "control-plane", "argocd-cm")

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import REPOSITORY, line_at, loaded, unfolded
 from tests.verify.test_generators import POOL, THING
-from tests.verify.trees import REPOSITORY, line_at, loaded, unfolded
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding
 from workflows.verify.tree import Tree

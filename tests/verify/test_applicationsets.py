@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import REPOSITORY
 from tests.verify.test_generators import POOL, THING, made, tree_of
-from tests.verify.trees import REPOSITORY
 
 
 def source(path: str = "argocd", more: str = "") -> str:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import (
+from tests.support.verify.trees import (
     CLUSTER,
     KUSTOMIZED,
     REPOSITORY,

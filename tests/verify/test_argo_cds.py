@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, application, loaded, part, ruled, written
+from tests.support.verify.trees import CLUSTER, application, loaded, part, ruled, written
 from workflows.verify.rules.health import health
 from workflows.verify.rules.secrets import build
 

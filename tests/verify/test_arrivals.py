@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.test_appliers import PATCHES, set_of
-from tests.verify.trees import (
+from tests.support.verify.trees import (
     CLUSTER,
     KUSTOMIZED,
     SETTINGS,
@@ -17,6 +16,7 @@ from tests.verify.trees import (
     said,
     written,
 )
+from tests.verify.test_appliers import PATCHES, set_of
 
 CLUSTERS = ("north", "south")
 OTHER = {

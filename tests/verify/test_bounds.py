@@ -14,8 +14,8 @@ import pytest
 from typer.testing import CliRunner
 
 from guards.shared import yaml_reading as reading
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, application, flux, report, said, written
 from tests.verify.test_appliers import set_of
-from tests.verify.trees import CLUSTER, KUSTOMIZED, application, flux, report, said, written
 from workflows.cli import app
 from workflows.verify import deadline, files
 from workflows.verify.appliers import argocd, arrivals, parameters

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.verify.layout import LAYOUTS
+from tests.support.verify.layout import LAYOUTS
 from workflows.verify.judge import judge
 from workflows.verify.settings import BadSettings
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import built
+from tests.support.verify.trees import built
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify.files import Worktree
 from workflows.verify.kustomize.build import Build

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.verify.trees import built, written
+from tests.support.verify.trees import built, written
 from workflows.verify.files import Worktree
 from workflows.verify.findings import Level
 from workflows.verify.kustomize.builder import Builder

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.verify.layout import LAYOUTS
+from tests.support.verify.layout import LAYOUTS
 from workflows.verify.files import Worktree
 from workflows.verify.findings import Finding
 from workflows.verify.kustomize.builder import Builder

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, application, compared, line_of, part, written
+from tests.support.verify.trees import CLUSTER, application, compared, line_of, part, written
 
 HEAD = "apiVersion: infrastructure.cluster.x-k8s.io/v1alpha3\nkind: MetalMachineTemplate\nmetadata: {name: x}\nspec:\n"
 POOLS = ("workers", "storage")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import written
+from tests.support.verify.trees import written
 from workflows.terminal.console import Problem
 from workflows.terminal.helm import with_helm
 from workflows.verify import charts

@@ -8,8 +8,8 @@ import pytest
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.verify.layout import LAYOUTS
-from tests.verify.trees import KUSTOMIZED, committed, written
+from tests.support.verify.layout import LAYOUTS
+from tests.support.verify.trees import KUSTOMIZED, committed, written
 from workflows.cli import app
 from workflows.verify.findings import RULES
 

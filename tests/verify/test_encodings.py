@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, committed, flux, report, said, written
+from tests.support.verify.trees import CLUSTER, committed, flux, report, said, written
 from workflows.plan.files import read
 from workflows.verify import files
 from workflows.yamls.reading import LEVELS

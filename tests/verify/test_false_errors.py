@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, committed, flux, report, said, unfolded, written
+from tests.support.verify.trees import CLUSTER, committed, flux, report, said, unfolded, written
 
 MACHINES = {"lab/all.yaml": CLUSTER, "flux/lab.yaml": flux("lab", "./lab")}
 APP = {"flux/app.yaml": flux("app", "./apps/app", ", decryption: {provider: sops}")}

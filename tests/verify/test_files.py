@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import written
+from tests.support.verify.trees import written
 from workflows.verify import files
 from workflows.verify.files import Unreadable, Without, Worktree, below, is_hidden, trail_of
 from workflows.yamls.reading import TooMany

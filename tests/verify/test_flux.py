@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import REPOSITORY, flux, line_at, loaded, unfolded
 from tests.verify.test_applications import shown
 from tests.verify.test_generators import POOL, THING, made
-from tests.verify.trees import REPOSITORY, flux, line_at, loaded, unfolded
 
 LAB = {"lab/a.yaml": THING}
 OTHER = "https://example.org/other"

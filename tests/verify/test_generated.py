@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.plan.test_files import newer
-from tests.verify.trees import CLUSTER, KUSTOMIZED, committed, report, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, report, written
 from workflows.plan.files import read
 from workflows.yamls.header import EARLIER_HEADER, HEADER
 

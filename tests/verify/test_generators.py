@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import REPOSITORY, loaded
+from tests.support.verify.trees import REPOSITORY, loaded
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.parameters import bounded
 from workflows.verify.tree import Tree

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, git, report, said, written
 from tests.verify.test_since import run
-from tests.verify.trees import CLUSTER, KUSTOMIZED, committed, git, report, said, written
 from workflows.cli import app
 
 IMMUTABLE = {("immutable", "error")}

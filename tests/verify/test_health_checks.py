@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, line_of, ruled
+from tests.support.verify.trees import CLUSTER, line_of, ruled
 from workflows.verify.rules.health_checks import health_checks
 
 CHECK = """

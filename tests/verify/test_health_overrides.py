@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import CLUSTER, flux, line_of, part, report, ruled, told, written
 from tests.verify.test_order import CONTROL_PLANE, HEAD, STEP, WORKERS, waves
-from tests.verify.trees import CLUSTER, flux, line_of, part, report, ruled, told, written
 from workflows.verify.rules.health import health
 
 WAIT = ", wait: true"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, REPOSITORY, application, flux, said, told, written
+from tests.support.verify.trees import CLUSTER, REPOSITORY, application, flux, said, told, written
 
 ON_DELETE = CLUSTER.replace("type: RollingUpdate", "type: OnDelete")
 CHART = {

@@ -4,7 +4,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, committed, flux, report, said, written
+from tests.support.verify.trees import (
+    CLUSTER,
+    KUSTOMIZED,
+    SETTINGS,
+    application,
+    committed,
+    flux,
+    report,
+    said,
+    written,
+)
 
 SURGING = CLUSTER.replace("maxSurge: 0", "maxSurge: 1")
 SURGE = ("max-surge", "error")

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import REPOSITORY, flux, loaded
 from tests.verify.test_flux import repository
 from tests.verify.test_generators import THING, made
-from tests.verify.trees import REPOSITORY, flux, loaded
 
 FILES = {"k/lab/a.yaml": "a", "k/lab/old/b.yaml": "b", "k/lab/.sops.yaml": "s"}
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, committed, report, said, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, committed, report, said, written
 
 BROKEN = "a: 1\na: 2\n"
 SAMPLE = {"samples/all.yaml": CLUSTER.replace("homelab", "sample")}

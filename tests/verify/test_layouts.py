@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from _pytest.mark import ParameterSet
 
-from tests.verify.layout import LAYOUTS
-from tests.verify.trees import committed
+from tests.support.verify.layout import LAYOUTS
+from tests.support.verify.trees import committed
 from workflows.verify.findings import RULES, Finding
 from workflows.verify.judge import NOBODY, judge
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import CLUSTER, REPOSITORY, SETTINGS, application, committed, flux, git, report, written
 from tests.verify.test_appliers import set_of
 from tests.verify.test_flux import repository, source
-from tests.verify.trees import CLUSTER, REPOSITORY, SETTINGS, application, committed, flux, git, report, written
 
 RIGHT = SETTINGS | {"lab/all.yaml": CLUSTER, "by/lab.yaml": application()}
 TWO = CLUSTER.replace("homelab", "two")

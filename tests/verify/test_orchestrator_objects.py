@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import line_of, part, report, ruled, told, written
+from tests.support.verify.trees import line_of, part, report, ruled, told, written
 from workflows.verify.rules.argo import lock, md_upsert
 
 OURS = part("orchestrator")

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, SETTINGS, application, flux, line_of, part, ruled, texts, told, written
+from tests.support.verify.trees import CLUSTER, SETTINGS, application, flux, line_of, part, ruled, texts, told, written
 from workflows.verify.rules.waves import waves as order
 
 HEAD, _, CONTROL_PLANE = CLUSTER.rpartition("---\n")

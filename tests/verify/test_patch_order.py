@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.verify.trees import CLUSTER, SETTINGS, application, committed, ruled, written
+from tests.support.verify.trees import CLUSTER, SETTINGS, application, committed, ruled, written
 from workflows.plan.files import read
 from workflows.verify.rules.successors import rules as patches
 

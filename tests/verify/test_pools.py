@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, line_of, part, ruled
+from tests.support.verify.trees import CLUSTER, line_of, part, ruled
 from workflows.verify.rules.pools import pools
 
 WORKERS = "MachineDeployment default/homelab-workers"

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, application, compared, flux, line_of
+from tests.support.verify.trees import CLUSTER, application, compared, flux, line_of
 from workflows.verify.rules.pruned import DELETED, OWNED
 
 ARGO = application(source="path: lab", more="  syncPolicy:\n    automated:\n      prune: true\n")

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, application, report, said, written
 from tests.verify.test_appliers import RELEASE
-from tests.verify.trees import CLUSTER, KUSTOMIZED, application, report, said, written
 
 pytestmark = pytest.mark.cluster("tools")
 

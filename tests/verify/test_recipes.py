@@ -14,7 +14,7 @@ import yaml
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, committed, git, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, git, written
 from workflows.cli import app
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, application, loaded, report, ruled, told, written
+from tests.support.verify.trees import CLUSTER, application, loaded, report, ruled, told, written
 from workflows.verify.rules.references import cluster_of, references
 
 WORKERS, CONTROL_PLANE = "MachineDeployment default/homelab-workers", "TalosControlPlane default/homelab-cp"

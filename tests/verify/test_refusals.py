@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import KUSTOMIZED, SETTINGS, application, report, written
+from tests.support.verify.trees import KUSTOMIZED, SETTINGS, application, report, written
 
 MACHINES = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: MachineDeployment\nmetadata: {name: homelab-workers, namespace: default}\n"
 CASES: dict[str, tuple[str, dict[str, str], str]] = {

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import REPOSITORY, line_at, loaded, unfolded
 from tests.verify.test_applications import tree_of
 from tests.verify.test_flux import repository
 from tests.verify.test_generators import made
-from tests.verify.trees import REPOSITORY, line_at, loaded, unfolded
 from workflows.verify.tree import Tree
 
 HELM = """#!/bin/sh

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import committed, git, written
+from tests.support.verify.trees import committed, git, written
 from workflows.verify import git as asked
 from workflows.verify.commits import Commit
 from workflows.verify.files import Unreadable

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import REPOSITORY, application, flux, loaded
 from tests.verify.test_generators import THING, made
-from tests.verify.trees import REPOSITORY, application, flux, loaded
 from workflows.verify.appliers import arrivals
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, report, said, texts, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, report, said, texts, written
 from workflows.cli import app
 from workflows.verify import shell
 from workflows.verify.findings import Finding

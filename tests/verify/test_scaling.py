@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.bench.manifests import LAYOUTS, Files
-from tests.verify.trees import report, written
+from tests.support.verify.trees import report, written
 
 STEP = 24
 

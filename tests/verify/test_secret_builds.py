@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import application, flux, line_of, part, ruled
+from tests.support.verify.trees import application, flux, line_of, part, ruled
 from workflows.verify.findings import Level
 from workflows.verify.rules.secrets import build
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import KUSTOMIZED, loaded, report, ruled, written
+from tests.support.verify.trees import KUSTOMIZED, loaded, report, ruled, written
 from workflows.verify.rules.plaintext import plaintext
 
 PLAIN = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"

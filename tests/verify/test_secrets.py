@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import KUSTOMIZED, committed, report, said, written
+from tests.support.verify.trees import KUSTOMIZED, committed, report, said, written
 from workflows.verify.rules.plaintext import OPEN_TO_ARGO_CD
 
 FOUND = {("plaintext-secret", "error")}

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import line_of, ruled
+from tests.support.verify.trees import line_of, ruled
 from workflows.verify.rules.literals import secrets_in
 from workflows.verify.rules.plaintext import RESOURCE_SET, plaintext
 

@@ -6,7 +6,7 @@ import pytest
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, said, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, said, written
 from workflows.cli import app
 from workflows.verify.files import Worktree
 from workflows.verify.settings import excluded

@@ -7,7 +7,7 @@ import pytest
 from click.testing import Result
 from typer.testing import CliRunner
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, changes, committed, git, report, said, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, changes, committed, git, report, said, written
 from workflows.cli import app
 from workflows.verify import sources
 from workflows.verify.git import Repository

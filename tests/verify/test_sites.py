@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.test_generators import THING
-from tests.verify.trees import (
+from tests.support.verify.trees import (
     CLUSTER,
     KUSTOMIZED,
     application,
@@ -17,6 +16,7 @@ from tests.verify.trees import (
     said,
     written,
 )
+from tests.verify.test_generators import THING
 
 SIDES = ("north", "south")
 POOL = CLUSTER.split("---\n")[5]

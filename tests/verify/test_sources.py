@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import written
+from tests.support.verify.trees import written
 from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node, Place

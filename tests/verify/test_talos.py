@@ -8,7 +8,7 @@ import pytest
 
 from guards.judge.talos.releases import FIELDS, TESTED
 from guards.judge.talos_versions import SUPPORTED
-from tests.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
 
 V1BETA1 = """
   infrastructureTemplate:

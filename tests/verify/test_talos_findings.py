@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import CLUSTER, application, line_of, report, ruled
 from tests.verify.test_talos import patched, tree
-from tests.verify.trees import CLUSTER, application, line_of, report, ruled
 from workflows.verify.rules.successors import rules as patches
 from workflows.verify.rules.successors import rules as versions
 

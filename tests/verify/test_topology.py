@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import compared, line_of, ruled, said, written
+from tests.support.verify.trees import compared, line_of, ruled, said, written
 from workflows.verify.findings import Finding
 from workflows.verify.rules.appliers import unread
 from workflows.verify.rules.health_checks import health_checks

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import application, flux, written
+from tests.support.verify.trees import application, flux, written
 from workflows.verify.appliers.argo_cds import settings_of
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.charts import Charts

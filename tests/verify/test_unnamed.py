@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.trees import loaded
 from tests.verify.test_generators import POOL, THING
-from tests.verify.trees import loaded
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.objects import Object
 from workflows.yamls.located import Place

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import built
+from tests.support.verify.trees import built
 
 FILES = {
     "x.yaml": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n",

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.layout import LAYOUTS
-from tests.verify.trees import written
+from tests.support.verify.layout import LAYOUTS
+from tests.support.verify.trees import written
 from workflows.verify.judge import judge
 
 KEY = "resource.customizations.health.cluster.x-k8s.io_MachineDeployment"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.verify.trees import CLUSTER, KUSTOMIZED, application, flux, report, said, texts, told, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, application, flux, report, said, texts, told, written
 from workflows.verify.findings import Level
 
 CLASSY = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: classy}\nspec: {topology: {class: x}}\n"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.authoring.manifests.test_overlays import build, identity
-from tests.verify.trees import report
+from tests.support.verify.trees import report
 from workflows import export
 from workflows.exporter.files import HandWritten
 from workflows.site import Site, load

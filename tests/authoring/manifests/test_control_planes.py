@@ -7,8 +7,8 @@ import pytest
 from pydantic import ValidationError
 
 from guards.flags import read_parameters
-from tests.authoring.lua import health
 from tests.authoring.manifests.test_filter import control_plane, passes
+from tests.support.export.lua import health
 from workflows.manifests import backstop, rbac
 from workflows.manifests.admission import objects
 from workflows.manifests.admission.health import checks

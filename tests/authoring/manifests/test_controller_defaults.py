@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from tests.authoring.conftest import Documents
+from tests.support.export.fixtures import Documents
 from workflows import template
 from workflows.manifests import backstop
 from workflows.site import Site

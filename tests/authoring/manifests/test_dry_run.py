@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.authoring.hooked import DRAIN, NOTIFY, by_name, written
 from tests.authoring.manifests.test_hook_templates import BEFORE, mine, run
+from tests.support.export.hooked import DRAIN, NOTIFY, by_name, written
 from workflows import SiteError
 
 ECHO = "@script()\ndef hook(dry_run='own'): return f'<{dry_run}>'\n"

@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from guards.flags import read_parameters
 from tests.authoring.manifests.test_rbac import granted
-from tests.verify.trees import compared
+from tests.support.verify.trees import compared
 from workflows import export, template
 from workflows.exporter.overlay import rendered, starters
 from workflows.manifests import rbac

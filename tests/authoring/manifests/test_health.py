@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from lupa.lua51 import LuaError
 
-from tests.authoring.lua import Object, health
+from tests.support.export.lua import Object, health
 from workflows.manifests.admission import health as hints
 from workflows.site import Site
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.shared.hooks import VALUES, Phase
-from tests.authoring.hooked import DRAIN, EXAMPLE, MINE, NOTIFY, by_name, written
+from tests.support.export.hooked import DRAIN, EXAMPLE, MINE, NOTIFY, by_name, written
 from workflows import Site, SiteError, export
 from workflows.exporter.hook_notes import notes
 from workflows.manifests.hook_values import SAMPLES

@@ -16,7 +16,7 @@ from hera.shared import global_config
 from hera.workflows import Container, Steps, Workflow, script
 
 from guards.shared.hooks import VALUES, Phase
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, by_name, named, written
+from tests.support.export.hooked import DRAIN, MINE, NOTIFY, by_name, named, written
 from workflows import Hook, Site, SiteError, hera_workflow_template
 from workflows.manifests import hooks
 from workflows.template import build

@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
-from tests.authoring.fleets import fleet
-from tests.authoring.lua import health
+from tests.support.export.fleets import fleet
+from tests.support.export.lua import health
 from workflows import template
 from workflows.exporter.files import export
 from workflows.exporter.overlay import rendered

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.authoring.encrypted import FILE, SECRET, Encrypted, encrypted
+from tests.support.export.encrypted import FILE, SECRET, Encrypted, encrypted
 from workflows.site import Site
 
 BUILD = ("build", "--enable-alpha-plugins", "--enable-exec")

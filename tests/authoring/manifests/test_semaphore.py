@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.authoring.fleets import fleet
+from tests.support.export.fleets import fleet
 from workflows import template
 from workflows.exporter.overlay import rendered
 from workflows.manifests import settings

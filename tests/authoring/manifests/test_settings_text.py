@@ -16,7 +16,7 @@ import yaml
 
 from guards.flags import read_parameters, read_site_values
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
-from tests.authoring.fleets import fleet
+from tests.support.export.fleets import fleet
 from workflows import template
 from workflows.exporter.overlay import ROOT, TEMPLATE_FILE, rendered
 from workflows.manifests import settings

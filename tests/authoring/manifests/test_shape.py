@@ -11,9 +11,9 @@ import yaml
 
 from guards.shared.hooks import Phase
 from guards.shared.semaphore import QUEUES
-from tests.authoring.hooked import EXAMPLE, NOTIFY
 from tests.authoring.reading import STEPS, Template, names, part, steps
 from tests.compat.programs import own_steps
+from tests.support.export.hooked import EXAMPLE, NOTIFY
 from workflows.site import Site
 from workflows.template import build
 

@@ -12,7 +12,7 @@ import yaml
 
 from guards.kube.access import READ
 from guards.shared.trials import Method, parse_trials
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, written
+from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
 from workflows import Site
 from workflows.manifests import hooks, rbac
 from workflows.manifests.metadata import DRILLER

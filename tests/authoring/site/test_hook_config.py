@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
-from tests.authoring.hooked import DRAIN, MINE, NOTIFY, named, written
+from tests.support.export.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import hooks, metadata, rbac

@@ -7,7 +7,7 @@ import pytest
 from ci.cluster.settings import API_PORT, NODE_IP
 from guards.shared.workload_access import KUBECONFIGS, LOCAL_VOLUMES
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
-from tests.storage.cloudnativepg.world import on
+from tests.support.storage.cloudnativepg import on
 
 pytestmark = pytest.mark.cluster("capi")
 

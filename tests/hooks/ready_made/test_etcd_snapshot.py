@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from examples.hooks.etcd_snapshot import snapshot
-from tests.authoring.conftest import tool  # noqa: F401 - the fixture
+from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
 
 pytestmark = pytest.mark.thorough
 

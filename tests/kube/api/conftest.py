@@ -11,8 +11,8 @@ from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Limits
-from tests.kube.api import canary
-from tests.kube.api.faulty import Faulty
+from tests.support.api import canary
+from tests.support.api.faulty import Faulty
 
 QUICK = Limits(connect=0.5, read=0.5, total=0.8, body=200_000, tries=5)
 HASTY = Limits(connect=0.2, read=0.1, total=0.2, body=200_000, tries=5)

@@ -7,8 +7,8 @@ import pytest
 from guards.kube.access import CLUSTER, MACHINE, TALOS_CONTROL_PLANE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unreachable
-from tests.kube.api.faulty import Faulty, failure, reply
-from tests.kube.api.wire import machine, names, page
+from tests.support.api.faulty import Faulty, failure, reply
+from tests.support.api.wire import machine, names, page
 
 
 def test_http_403_raises_forbidden_without_a_retry(client: Client, server: Faulty) -> None:

@@ -9,10 +9,10 @@ from guards.kube.api.calls import Calls
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Response
 from guards.kube.errors import Conflict, Forbidden, NotFound, Unauthenticated, Unreachable
-from tests.kube.api.canary import TOKEN
 from tests.kube.api.conftest import NOON, FakeTime, calls_of
-from tests.kube.api.faulty import Faulty, Request, failure, reply
-from tests.messages import says
+from tests.support.api.canary import TOKEN
+from tests.support.api.faulty import Faulty, Request, failure, reply
+from tests.support.messages import says
 
 DONE = reply(200, {"done": True})
 

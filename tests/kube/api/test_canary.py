@@ -25,10 +25,10 @@ from guards.simulator import Simulation
 from guards.talos.client import TalosClient
 from guards.talos.cosi_pb2 import GetRequest
 from guards.talos.ports import BadCredential
-from tests.kube.api.canary import KEY, TOKEN, leaks
 from tests.kube.api.conftest import HASTY
-from tests.kube.api.eavesdrop import Ears
-from tests.talos.pki import NOW, Authority, talosconfig
+from tests.support.api.canary import KEY, TOKEN, leaks
+from tests.support.api.eavesdrop import Ears
+from tests.support.talos.pki import NOW, Authority, talosconfig
 
 
 @pytest.fixture

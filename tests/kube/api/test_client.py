@@ -13,10 +13,10 @@ from guards.kube.api.service_account import Token
 from guards.kube.api.sockets import pools
 from guards.kube.api.transport import Limits, Transport
 from guards.kube.errors import Forbidden, Unreachable
-from tests.kube.api import canary
 from tests.kube.api.conftest import QUICK, FakeTime, connection_to
-from tests.kube.api.faulty import Faulty, failure, reply
-from tests.kube.api.wire import names, page
+from tests.support.api import canary
+from tests.support.api.faulty import Faulty, failure, reply
+from tests.support.api.wire import names, page
 
 
 def test_client_ignores_proxy_environment_variables_if_its_endpoint_has_no_proxy(

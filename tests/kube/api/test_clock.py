@@ -8,8 +8,8 @@ import pytest
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock, http_date, steady
 from tests.kube.api.conftest import NOON, FakeTime
-from tests.kube.api.faulty import Faulty, reply
-from tests.kube.api.wire import names, page
+from tests.support.api.faulty import Faulty, reply
+from tests.support.api.wire import names, page
 
 
 def date(**offset: float) -> str:

@@ -16,10 +16,10 @@ from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import NotConfigured
-from tests.kube.api.canary import plant
 from tests.kube.api.conftest import QUICK
-from tests.kube.api.faulty import Faulty, failure
 from tests.kube.api.test_service_account import POD, service_account
+from tests.support.api.canary import plant
+from tests.support.api.faulty import Faulty, failure
 
 NOWHERE = Path("/nonexistent")
 

@@ -11,8 +11,8 @@ import pytest
 from guards.kube.api.connect import connect
 from guards.kube.api.transport import Limits, Transport
 from guards.kube.errors import NotConfigured
-from tests.kube.api.faulty import Faulty, reply
 from tests.kube.api.test_connect import NOWHERE, environ, kubeconfig
+from tests.support.api.faulty import Faulty, reply
 
 USER: dict[str, Any] = {
     "as": "zoë 王",

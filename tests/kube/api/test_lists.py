@@ -9,8 +9,8 @@ from guards.kube.access import CLUSTER, MACHINE
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, KubeError, Unreachable, WentBack
 from tests.kube.api.conftest import FakeTime
-from tests.kube.api.faulty import Faulty, failure, reply
-from tests.kube.api.wire import V2, machine, names, page, truncated
+from tests.support.api.faulty import Faulty, failure, reply
+from tests.support.api.wire import V2, machine, names, page, truncated
 
 
 def test_list_request_is_paginated_and_sets_no_resource_version(client: Client, server: Faulty) -> None:

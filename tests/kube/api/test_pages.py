@@ -9,7 +9,7 @@ from guards.kube.api.lists import LONGEST_LAG, MOST_PAGES, RESTARTS, Expired, Ve
 from guards.kube.errors import Unreachable, WentBack
 from guards.kube.ports import Object
 from tests.kube.api.conftest import FakeTime
-from tests.kube.api.wire import machine, page
+from tests.support.api.wire import machine, page
 
 
 def read(fetch: Callable[[str], Object], namespace: str = "default") -> tuple[list[str], list[int]]:

@@ -13,12 +13,12 @@ from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import from_environment
 from guards.kube.api.transport import ConnectionFailed, Limits, Transport
 from guards.kube.errors import NotConfigured
-from tests.kube.api.canary import plant
-from tests.kube.api.faulty import Faulty, reply
 from tests.kube.api.test_connect import NOWHERE, kubeconfig
 from tests.kube.api.test_service_account import POD, service_account
 from tests.kube.api.test_tls import HERE, ca_file, context, serving
-from tests.talos.pki import Authority
+from tests.support.api.canary import plant
+from tests.support.api.faulty import Faulty, reply
+from tests.support.talos.pki import Authority
 
 PROXY = "http://127.0.0.1:3128"
 PASSWORD = plant("proxy-password-of-this-test")

@@ -12,8 +12,8 @@ from guards.kube.api.client import Client
 from guards.kube.api.transport import Limits
 from guards.kube.errors import Unreachable
 from tests.kube.api.conftest import QUICK, FakeTime, connection_to
-from tests.kube.api.faulty import Faulty, Reply, failure, reply, reset
-from tests.kube.api.wire import names, page, truncated
+from tests.support.api.faulty import Faulty, Reply, failure, reply, reset
+from tests.support.api.wire import names, page, truncated
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 

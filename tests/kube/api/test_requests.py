@@ -9,8 +9,8 @@ from guards.kube.access import MACHINE, WORKFLOW, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Unreachable
 from tests.kube.api.conftest import FakeTime
-from tests.kube.api.faulty import Faulty, failure, reply
-from tests.kube.api.wire import machine, names, page
+from tests.support.api.faulty import Faulty, failure, reply
+from tests.support.api.wire import machine, names, page
 
 MACHINES = "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machines"
 

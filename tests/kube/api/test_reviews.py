@@ -8,7 +8,7 @@ import pytest
 from guards.kube.api.calls import Calls
 from guards.kube.api.reviews import Reviews
 from guards.kube.errors import Unreachable
-from tests.kube.api.faulty import Faulty, failure, reply
+from tests.support.api.faulty import Faulty, failure, reply
 
 V1 = "authorization.k8s.io/v1"
 MACHINES = {"verb": "list", "group": "cluster.x-k8s.io", "resource": "machines", "namespace": "default"}

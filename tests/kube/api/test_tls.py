@@ -18,14 +18,14 @@ from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Limits, Transport
 from guards.kube.errors import Unreachable
-from tests.kube.api import canary
 from tests.kube.api.conftest import HASTY, QUICK, FakeTime
-from tests.kube.api.faulty import Faulty, reply
 from tests.kube.api.test_connect import kubeconfig
 from tests.kube.api.test_service_account import service_account
 from tests.kube.api.test_writes import WRITES, Write
-from tests.kube.api.wire import names, page
-from tests.talos.pki import DAY, NOW, Authority, Pair
+from tests.support.api import canary
+from tests.support.api.faulty import Faulty, reply
+from tests.support.api.wire import names, page
+from tests.support.talos.pki import DAY, NOW, Authority, Pair
 
 HERE, ELSEWHERE = "127.0.0.1", "127.0.0.2"
 

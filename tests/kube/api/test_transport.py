@@ -12,7 +12,7 @@ from urllib3.exceptions import ProtocolError
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.transport import ConnectionFailed, Limits, Response, Transport, _cause
 from guards.kube.errors import Unreachable
-from tests.kube.api.faulty import Faulty, reply, reset
+from tests.support.api.faulty import Faulty, reply, reset
 
 LIMIT = 200_000
 

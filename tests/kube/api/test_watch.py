@@ -11,8 +11,8 @@ from guards.kube.api.client import Client
 from guards.kube.api.watch import Watcher
 from guards.kube.rate_limit import WATCHES
 from tests.kube.api.conftest import FakeTime
-from tests.kube.api.faulty import Faulty, Reply, Request, failure, reply
-from tests.kube.api.wire import event, page
+from tests.support.api.faulty import Faulty, Reply, Request, failure, reply
+from tests.support.api.wire import event, page
 
 STREAM = b"HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n"
 

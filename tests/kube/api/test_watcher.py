@@ -13,7 +13,7 @@ from guards.kube.api.transport import Response
 from guards.kube.api.watch import COALESCE, HEAD, Alarm, Collection, Watcher, bookmark, lines, start
 from guards.kube.errors import Unreachable
 from tests.kube.api.conftest import FakeTime
-from tests.kube.api.wire import event
+from tests.support.api.wire import event
 
 
 @dataclass(frozen=True)

@@ -11,8 +11,8 @@ import pytest
 from guards.kube.access import LEASE, MACHINE, WORKFLOW, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound, NotServed, Unreachable
-from tests.kube.api.faulty import Faulty, failure, reply, reset
-from tests.kube.api.wire import machine, page, truncated
+from tests.support.api.faulty import Faulty, failure, reply, reset
+from tests.support.api.wire import machine, page, truncated
 
 UNKNOWN = "whether it was done is unknown"
 

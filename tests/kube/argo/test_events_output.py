@@ -19,8 +19,8 @@ from guards.kube.argo.event_output import events_of
 from guards.kube.argo.workflow import judge, of_message
 from guards.output.event_log import FINAL, RETRIED, EventLog
 from guards.output.journal import Journal
-from tests.core.builders import NOON, after, parameters
-from tests.status.world import node, run
+from tests.support.core.builders import NOON, after, parameters
+from tests.support.status.world import node, run
 
 CLOSED = Wait("window", "closed", suspends=True)
 FAILED = Result(Exit.REFUSED, "two are down [G2].", commands=("kubectl a; kubectl b", "kubectl c"))

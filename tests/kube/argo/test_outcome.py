@@ -9,7 +9,7 @@ from guards.exits import Exit
 from guards.kube.argo.nodes import attempts
 from guards.kube.argo.workflow import judge
 from guards.kube.errors import Malformed
-from tests.core.builders import parameters
+from tests.support.core.builders import parameters
 
 ME = parameters(workflowName="run", workflowNamespace="argo", workflowUid="uid-1")
 

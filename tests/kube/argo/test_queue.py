@@ -10,7 +10,7 @@ from guards.flags import read_parameters
 from guards.kube.argo.nodes import read_steps
 from guards.kube.argo.queue import stays, waiting_since
 from guards.kube.argo.workflow import judge
-from tests.status.world import node, run
+from tests.support.status.world import node, run
 from workflows.live.outcome import result_of
 
 QUEUE = "run[1].queue"

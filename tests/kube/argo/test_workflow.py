@@ -19,9 +19,9 @@ from guards.kube.argo.nodes import attempts, read_steps
 from guards.kube.argo.workflow import of_message, result_of_run, why_not_running
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
-from tests.core.builders import parameters
 from tests.kube.argo.test_outcome import GO, ME, OK, step, workflow
-from tests.messages import says
+from tests.support.core.builders import parameters
+from tests.support.messages import says
 
 RUNNING = step("workers", "Running", ("Error", "pod deleted"), ("Running", ""))
 

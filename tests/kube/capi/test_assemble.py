@@ -17,7 +17,7 @@ from guards.kube.capi.rows import (
     machine_set_row,
     talos_config_row,
 )
-from tests.kube.wire import (
+from tests.support.kube.wire import (
     before_the_upgrade,
     cluster,
     control_plane,

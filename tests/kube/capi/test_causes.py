@@ -12,7 +12,14 @@ from guards.kube.capi.causes import LONGEST_CAUSE, redacted
 from guards.kube.capi.rows import control_plane_row, deployment_row, machine_row, machine_set_row
 from guards.parameters import Scope
 from tests.kube.capi.test_snapshot import BOTH, NOW, rows
-from tests.kube.wire import before_the_upgrade, control_plane, control_plane_machine, deployment, machine, machine_set
+from tests.support.kube.wire import (
+    before_the_upgrade,
+    control_plane,
+    control_plane_machine,
+    deployment,
+    machine,
+    machine_set,
+)
 
 Wire = dict[str, Any]
 CNI = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"

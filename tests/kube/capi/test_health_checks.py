@@ -8,7 +8,7 @@ import pytest
 from guards.core.model import HealthCheck
 from guards.kube.capi.health_checks import health_check_row, health_checks, selects
 from guards.kube.errors import Malformed
-from tests.kube.wire import metadata
+from tests.support.kube.wire import metadata
 
 
 def check(spec: dict[str, Any] | None = None, name: str = "boot", cluster: str = "homelab") -> dict[str, Any]:

@@ -12,9 +12,9 @@ from guards.kube.capi.listings import Listings
 from guards.kube.capi.references import Reference
 from guards.kube.errors import Forbidden, NotServed, Unreachable
 from guards.kube.rate_limit import Pace
-from tests.kube.plain import Plain
-from tests.kube.wire import INFRASTRUCTURE, infrastructure_machine
-from tests.messages import says
+from tests.support.kube.plain import Plain
+from tests.support.kube.wire import INFRASTRUCTURE, infrastructure_machine
+from tests.support.messages import says
 
 PLURAL = f"metalmachines.{INFRASTRUCTURE}"
 DISCOVER = f"discover MetalMachine.{INFRASTRUCTURE}"

@@ -9,8 +9,8 @@ from guards.kube.capi.listings import Listings, served_at
 from guards.kube.errors import Malformed
 from guards.kube.ports import Object
 from guards.kube.rate_limit import Pace
-from tests.kube.plain import Plain
-from tests.kube.wire import machine, machine_set
+from tests.support.kube.plain import Plain
+from tests.support.kube.wire import machine, machine_set
 
 LABEL = "cluster.x-k8s.io/cluster-name=homelab"
 LISTED = f"list machines in fleet {LABEL}"

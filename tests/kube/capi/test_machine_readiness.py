@@ -7,7 +7,7 @@ import pytest
 from guards.core.model import Ready
 from guards.kube.capi.machines import Sight
 from guards.kube.capi.rows import machine_row
-from tests.kube.wire import (
+from tests.support.kube.wire import (
     HEALTHY,
     before_the_upgrade,
     conditions,

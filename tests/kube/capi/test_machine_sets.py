@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from guards.kube.capi.machine_sets import reasons, unfinished
 from guards.kube.capi.rows import PoolRow, deployment_row, machine_set_row
-from tests.kube.wire import deployment, machine_set, template
-from tests.messages import says
+from tests.support.kube.wire import deployment, machine_set, template
+from tests.support.messages import says
 
 BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 START = datetime(2026, 1, 1, 10, 0, tzinfo=UTC)

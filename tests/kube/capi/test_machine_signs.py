@@ -10,7 +10,14 @@ from guards.kube.capi.conditions import Condition
 from guards.kube.capi.machines import MachineRow, Sight, machine_row
 from guards.kube.capi.references import Reference
 from guards.kube.fields import Owner
-from tests.kube.wire import HEALTHY, INFRASTRUCTURE, before_the_upgrade, conditions, control_plane_machine, machine
+from tests.support.kube.wire import (
+    HEALTHY,
+    INFRASTRUCTURE,
+    before_the_upgrade,
+    conditions,
+    control_plane_machine,
+    machine,
+)
 
 BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 CREATED = datetime(2026, 1, 1, 10, 0, tzinfo=UTC)

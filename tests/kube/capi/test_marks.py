@@ -10,8 +10,8 @@ from guards.core.model import Pool
 from guards.kube.access import Kind
 from guards.kube.capi.marks import why_not_now
 from guards.parameters import Parameters, Scope
-from tests.core.builders import machine, pool
-from tests.kube import wire
+from tests.support.core.builders import machine, pool
+from tests.support.kube import wire
 
 Objects = dict[str, dict[str, Any]]
 Change = Callable[[Objects], object]

@@ -10,8 +10,8 @@ from guards.core.model import Pool, Snapshot
 from guards.kube.access import MACHINE_SET
 from guards.kube.capi.observe import RELIST_ALL, Observer
 from guards.kube.errors import Forbidden, Unreachable
-from tests.kube.served import CAPI, METAL, Objects, Served, StandingClock, observer
-from tests.kube.wire import (
+from tests.support.kube.served import CAPI, METAL, Objects, Served, StandingClock, observer
+from tests.support.kube.wire import (
     INFRASTRUCTURE,
     cluster,
     control_plane,
@@ -24,7 +24,7 @@ from tests.kube.wire import (
     reference,
     talos_config,
 )
-from tests.messages import says
+from tests.support.messages import says
 
 NOON = datetime(2026, 1, 1, 12, 0, tzinfo=UTC)
 DEV = f"{INFRASTRUCTURE}/v1beta2/devmachines"

@@ -13,7 +13,7 @@ from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
 from guards.steps import Environment, run_step
-from tests.kube.kubeadm import NOW, OLD, Kubeadm, decision, permitted, refused_by
+from tests.support.kube.kubeadm import NOW, OLD, Kubeadm, decision, permitted, refused_by
 
 GET = "get kubeadmcontrolplanes homelab-cp in default"
 

@@ -9,9 +9,9 @@ from guards.kube.access import CLUSTER, MACHINE, MACHINE_HEALTH_CHECK, MACHINE_S
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound
 from guards.parameters import Parameters, Scope
-from tests.kube.plain import Plain
-from tests.kube.served import StandingClock
-from tests.kube.wire import (
+from tests.support.kube.plain import Plain
+from tests.support.kube.served import StandingClock
+from tests.support.kube.wire import (
     cluster,
     control_plane,
     control_plane_machine,

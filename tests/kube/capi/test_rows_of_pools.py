@@ -23,7 +23,7 @@ from guards.kube.capi.rows import (
 from guards.kube.capi.templates import machine_template, talos_fingerprints
 from guards.kube.errors import Malformed
 from guards.kube.fields import Owner
-from tests.kube.wire import (
+from tests.support.kube.wire import (
     INFRASTRUCTURE,
     cluster,
     conditions,

@@ -12,7 +12,7 @@ from guards.kube.capi.health_checks import health_check_row
 from guards.kube.capi.rows import cluster_row, control_plane_row, deployment_row, machine_row, machine_set_row
 from guards.kube.capi.templates import template_fingerprint
 from guards.parameters import Scope
-from tests.kube.wire import (
+from tests.support.kube.wire import (
     cluster,
     conditions,
     control_plane,

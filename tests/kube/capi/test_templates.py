@@ -17,7 +17,7 @@ from guards.kube.capi.templates import (
     talos_fingerprints,
     template_differences,
 )
-from tests.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
+from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
 
 BASE = {"generateType": "controlplane"}
 

@@ -4,8 +4,8 @@ import pytest
 
 from guards.core.rollout.tracking.completion import unfinished
 from guards.parameters import SCOPES
-from tests.kube import wire
-from tests.kube.kubeadm import NEW, OLD, Kubeadm, decision, permitted, refused_by
+from tests.support.kube import wire
+from tests.support.kube.kubeadm import NEW, OLD, Kubeadm, decision, permitted, refused_by
 
 PREFIX = "topology.cluster.x-k8s.io/"
 

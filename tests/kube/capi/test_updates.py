@@ -8,7 +8,7 @@ import pytest
 from guards.kube.capi.health_checks import health_check_row
 from guards.kube.capi.machines import MachineRow, machine_row
 from guards.kube.capi.rows import machine_set_row
-from tests.kube.wire import CREATED, HEALTHY, machine, machine_set, metadata
+from tests.support.kube.wire import CREATED, HEALTHY, machine, machine_set, metadata
 
 PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
 MARKED = {f"{PREFIX}update-in-progress": ""}

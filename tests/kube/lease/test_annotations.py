@@ -26,7 +26,19 @@ from guards.kube.lease.annotations import LIMIT, annotations, fits, lease_state_
 from guards.parameters import Scope
 from guards.shared.hooks import Phase
 from guards.shared.stages import Stage
-from tests.core.builders import CP, HEALTHY_CP, NOON, WORKERS, after, down, machine, parameters, pool, snapshot, stale
+from tests.support.core.builders import (
+    CP,
+    HEALTHY_CP,
+    NOON,
+    WORKERS,
+    after,
+    down,
+    machine,
+    parameters,
+    pool,
+    snapshot,
+    stale,
+)
 
 FIELDS = {field.name: field for field in fields(RunState)}
 LASTING = [name for name, field in FIELDS.items() if field.metadata["lasting"]]

@@ -15,8 +15,8 @@ from guards.kube.access import LEASE
 from guards.kube.lease.annotations import lease_state_of
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.stored import Stored
-from tests.driver import Killed
-from tests.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, hang_at_birth, kill, next_run
+from tests.support.driver import Killed
+from tests.support.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, hang_at_birth, kill, next_run
 
 RECORDED = json.loads((Path(__file__).parents[1] / "recorded" / "lease-v0.1.0.json").read_text())["leases"]
 NAME = f"{WORKERS}-4"

@@ -10,10 +10,10 @@ from guards.kube.errors import Conflict
 from guards.kube.lease.lock import LeaseLock, Lost, Unreadable
 from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
-from tests.messages import says
-from tests.remediation.bench import LEASE_NAME, RUN, UID, Bench
-from tests.remediation.leases import OTHER, put_bare_lease, put_lease, stored
-from tests.support import extra_faults
+from tests.support.messages import says
+from tests.support.remediation.bench import LEASE_NAME, RUN, UID, Bench
+from tests.support.remediation.leases import OTHER, put_bare_lease, put_lease, stored
+from tests.support.simulator import extra_faults
 
 ME = f"{RUN_NAMESPACE}/{RUN}/{UID}"
 

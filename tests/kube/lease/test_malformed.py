@@ -11,7 +11,7 @@ from guards.kube.errors import Malformed
 from guards.kube.lease.annotations import lease_state_of
 from guards.simulator.scenarios import WORKERS
 from guards.steps import run_step
-from tests.remediation.bench import LEASE_NAME, Bench, next_run
+from tests.support.remediation.bench import LEASE_NAME, Bench, next_run
 
 AT = "2026-01-01T11:00:00Z"
 ACT: dict[str, Any] = {

@@ -11,10 +11,10 @@ from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
-from tests.driver import Killed
-from tests.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
-from tests.remediation.leases import OTHER, held_by_another
-from tests.support import extra_faults
+from tests.support.driver import Killed
+from tests.support.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill
+from tests.support.remediation.leases import OTHER, held_by_another
+from tests.support.simulator import extra_faults
 
 NAME = f"{WORKERS}-4"
 

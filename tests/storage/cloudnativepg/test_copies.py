@@ -9,7 +9,7 @@ from guards.checks.expression import Expression
 from guards.shared.check_specs import ObjectCheck
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, copies_of
-from tests.storage.cloudnativepg.world import CLAIMS, KEPT, WIPED, World, ready
+from tests.support.storage.cloudnativepg import CLAIMS, KEPT, WIPED, World, ready
 
 
 def copies(world: World) -> Copies:

@@ -9,7 +9,7 @@ import pytest
 
 from guards.storage.cloudnativepg import steps
 from guards.storage.steps import FRESH, Call, Record, Refused
-from tests.storage.cloudnativepg.world import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
+from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 INSTANCE = [f"{CLAIMS}/pg-2", f"{CLAIMS}/pg-2-wal", "pods/pg-2"]
 EVERYTHING = [*INSTANCE, f"{VOLUMES}/pv-pg-2", f"{VOLUMES}/pv-pg-2-wal"]

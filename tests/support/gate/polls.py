@@ -1,0 +1,135 @@
+"""Build one poll of a cluster in enforce mode from a short description.
+
+`poll(w="old+broken old new")` has the workers w-1 to w-3 in these states. The pools are the control plane `cp` and the
+MachineDeployments `w` and, if it is given, `x`. Each MachineDeployment has an old and a new MachineSet.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.machines.roster import groups
+from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
+from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
+from guards.core.poll import Poll
+from guards.core.replacements import Cause, Records, Replacement
+from guards.core.run_state import RunState
+from tests.support.core import builders
+from tests.support.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, after
+
+OLD, NEW = "old old old", "new new new"
+VERSION = "v1.35.1"
+SOAK = '{"": {"soak": "10m"}}'
+
+
+def _not_ready(seconds, **changes):
+    since = after(-seconds)
+    down = {"ready": Ready.FALSE, "ready_since": since, "node_ready": Ready.FALSE, "node_ready_since": since}
+    return down | {"failing": True} | changes
+
+
+STATES = {
+    "new": {},
+    "old": {"outdated": ("another template",)},
+    "v1.34": {"version": "v1.34.0"},
+    "v1.9": {"version": "v1.9.0"},
+    "just-ready": {"ready_since": after(-2)},
+    "rebooting": _not_ready(60),
+    "broken": _not_ready(660),
+    "off": _not_ready(660, ready=Ready.UNKNOWN, node_ready=Ready.UNKNOWN, failing=False),
+    "degraded": _not_ready(60, node_ready=Ready.TRUE),
+    "unmet": {"unmet": ("StorageSettled is False",)},
+    "hostless": _not_ready(60, node="", has_host=False),
+    "nodeless": _not_ready(660, node=""),
+    "stale": {"ready": Ready.UNKNOWN, "stale": True},
+    "deleting": {"deleting_since": after(-5)},
+    "leaving": {"leaving": True},
+    "updating": {"updating": "in progress", "update_changed_at": after(-10)},
+    "updated": {"update_changed_at": after(-10)},
+    "marked": {"goes_first": True},
+    "orphaned": {"pool": "", "foreign": "has no owner", "machine_set": ""},
+}
+
+
+def _machines(pool: str, description: str) -> list[Machine]:
+    found = []
+    for number, states in enumerate(description.split(), 1):
+        facts = {"pool": pool, "version": VERSION, "node_ready": Ready.TRUE, "node_ready_since": LONG_AGO}
+        if pool != "cp":
+            facts["machine_set"] = f"uid-{pool}-{'old' if 'old' in states else 'new'}"
+        for state in states.split("+"):
+            facts |= STATES[state]
+        found.append(builders.machine(f"{pool}-{number}", **facts))
+    return found
+
+
+def machine_set(name: str, replicas: int, generation: int = 1, **changes) -> MachineSet:
+    return MachineSet(name, f"uid-{name}", generation, replicas, **{"outdated": "old" in name} | changes)
+
+
+def sets(old: int, new: int, generation: int = 1, **changes) -> dict:
+    """Return pool fields that give the old and the new MachineSet of MachineDeployment `w` these replica counts."""
+    return {"sets": (machine_set("w-old", old, generation, **changes), machine_set("w-new", new))}
+
+
+def _pool(name: str, machines: list[Machine], changes: dict) -> Pool:
+    facts = {"name": name, "uid": f"uid-{name}", "version": VERSION}
+    if name == "cp":
+        return builders.pool(CP, **facts | {"etcd_healthy": True} | changes)
+    owners = [m.machine_set for m in machines if m.deleting_since is None]
+    own = tuple(machine_set(each, owners.count(f"uid-{each}")) for each in (f"{name}-old", f"{name}-new"))
+    return builders.pool(WORKERS, **facts | {"sets": own, "template": "b"} | changes)
+
+
+def make_poll(
+    *, cp=NEW, w=NEW, x=None, cp_pool=(), w_pool=(), x_pool=(), permits=(), overrides=(), records=(), missing="",
+    cluster=(), memory=(), whole=True, **parameters,
+) -> Poll:  # fmt: skip
+    """Build a Poll from a short description of each pool's machines, such as `w="old+broken old new"`.
+
+    The stored machine list matches the pools, so no replacement record is inferred. With `cp_pool=None`, the control
+    plane is of an unsupported kind.
+    """
+    described = {"cp": (cp, cp_pool), "w": (w, w_pool)} | ({} if x is None else {"x": (x, x_pool)})
+    machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
+    pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
+    snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), whole=whole)
+    remembered = RunState(**{"started_at": after(-3600)} | dict(memory))
+    poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
+    stored = Records(tuple(records), {group.key: group.roster for group in groups(poll)}, CLUSTER.uid)
+    return with_gate(poll, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))
+
+
+def with_gate(poll: Poll, gate: Gate | None) -> Poll:
+    return replace(poll, snapshot=replace(poll.snapshot, gate=gate))
+
+
+def pool_of(poll: Poll, name: str) -> Pool:
+    return next(pool for pool in poll.snapshot.pools if pool.name == name)
+
+
+def machine_of(poll: Poll, name: str) -> Machine:
+    return next(machine for machine in poll.snapshot.machines if machine.name == name)
+
+
+def permit(name: str, floor: int | None = None, *, revoked: float | None = None, **changes) -> Permit:
+    """Return a permit for a Machine, or for a MachineSet if `floor` is given, revoked `revoked` seconds ago if set."""
+    kind, generation = (MACHINE, None) if floor is None else (MACHINE_SET, 1)
+    revoked_at = None if revoked is None else NOON - timedelta(seconds=revoked)
+    return replace(Permit(kind, name, f"uid-{name}", generation, floor, after(-100), revoked_at), **changes)
+
+
+def override(kind: str, name: str, **changes) -> Override:
+    return Override(kind, name, "alice", "a reason", **changes)
+
+
+def record(pool: str, successor: str = "", **changes) -> Replacement:
+    """Return the replacement record of the already deleted machine `<pool>-0`."""
+    name, then = f"{pool}-0", after(-1800)
+    fields = {"departed": name, "departed_at": then, "gone_at": then, "successor": successor, "was_ready": True}
+    key = CP if pool == "cp" else f"workers/{pool}"
+    return Replacement(name=name, pool=key, cause=Cause.PERMIT, opened_at=then, **fields | changes)
+
+
+def cases(table: dict) -> dict:
+    """Return the arguments of `pytest.mark.parametrize` for a table whose keys are the test IDs."""
+    return {"argvalues": list(table.values()), "ids": list(table)}

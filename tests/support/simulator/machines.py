@@ -1,0 +1,49 @@
+"""Helpers that query, reboot and delete simulated machines using only API objects, as the workflow's steps do."""
+
+from datetime import timedelta
+
+from guards.core.evidence import Answer, EtcdView, Target, Unanswered
+from guards.kube.access import MACHINE
+from guards.parameters import RebootMode
+from guards.simulator import SimulatedTalos, Simulation
+from tests.support.simulator.reading import NAMESPACE
+
+
+def target(simulation: Simulation, name: str) -> Target:
+    """Return the Talos query target for a machine, built from its Machine object."""
+    item = simulation.get(MACHINE, NAMESPACE, name)
+    metadata, status = item["metadata"], item.get("status", {})
+    return Target(
+        uid=metadata["uid"],
+        name=name,
+        node=status.get("nodeRef", {}).get("name", ""),
+        addresses=tuple(a["address"] for a in status.get("addresses", []) if a["type"] == "InternalIP"),
+        control_plane="cluster.x-k8s.io/control-plane" in metadata["labels"],
+    )
+
+
+def answer(talos: SimulatedTalos, asked: Target) -> Answer | Unanswered:
+    return talos.ask([asked]).machines[asked.uid]
+
+
+def view(talos: SimulatedTalos, asked: Target) -> EtcdView | Unanswered:
+    return talos.ask([asked]).etcd[asked.uid]
+
+
+def itself(simulation: Simulation, name: str) -> Answer:
+    """Return the Talos answer that the machine would give if it were reachable."""
+    machine = next(each for each in simulation.machines() if each.name == name)
+    booted_at = int(machine.booted_at.timestamp()) if machine.booted_at else 0
+    return Answer(
+        target(simulation, name).addresses[0], machine.apid.hostname or name, "v0", booted_at, timedelta(0), "running"
+    )
+
+
+def reboot(simulation: Simulation, talos: SimulatedTalos, name: str) -> None:
+    talos.connect(itself(simulation, name)).reboot(RebootMode.POWERCYCLE)
+
+
+def delete(simulation: Simulation, name: str, **seen: str) -> None:
+    """Delete the Machine with its current UID and resourceVersion as preconditions, unless `seen` overrides them."""
+    metadata = simulation.get(MACHINE, NAMESPACE, name)["metadata"] | seen
+    simulation.delete(MACHINE, NAMESPACE, name, metadata["uid"], metadata["resourceVersion"])
