@@ -7,14 +7,12 @@ import pytest
 import yaml
 
 from guards.shared.check_specs import SECRETS_FOLDER, Check, decode
+from tests.support.checks.config import METAL, POOL, query
 from workflows import template
 from workflows.manifests import rbac
 from workflows.manifests.applied import applied_values
 from workflows.manifests.checks import ROLE
 from workflows.site import Site, SiteError, load
-
-METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
-POOL = {"replicas": 3, "version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal"}
 
 
 def objects(name: str = "a", /, **changes: object) -> dict:
@@ -22,10 +20,6 @@ def objects(name: str = "a", /, **changes: object) -> dict:
         "name": name,
         "objects": {"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "expression": "true"} | changes,
     }
-
-
-def query(name: str = "a", /, **changes: str) -> dict:
-    return {"name": name, "prometheus": {"url": "https://prometheus", "query": "up"} | changes}
 
 
 def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: object) -> Site:

@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
-from tests.authoring.manifests.test_health import DEPLOYMENTS, at
 from tests.cli import test_doctor
 from tests.cli.test_doctor_gate import problems
 from tests.cli.test_protect import account, site
 from tests.plan.test_protection import ONE_LESS, TWO_LESS, gate
-from tests.plan.test_removals import commit, without
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import Installation
+from tests.support.export.health import DEPLOYMENTS, at
 from tests.support.export.lua import health
+from tests.support.plan.removals import commit, without
 from tests.support.simulator import strict
 from tests.support.verify.trees import CLUSTER
 from workflows.manifests.admission import deletion

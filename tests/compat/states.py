@@ -11,8 +11,8 @@ from guards.core.permits import MACHINE_SET, Permit
 from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.permits import read_gate
 from guards.shared.naming import lease_name, permit_name
-from tests.gate.test_checks import Checked
 from tests.support.hooks.argo import AFTER, Hooked
+from tests.support.rollouts.checked import Checked
 from tests.support.rollouts.harness import Cluster
 from tests.support.simulator import permit_edits
 from workflows.gate.record import Author, opened

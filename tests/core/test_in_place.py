@@ -29,18 +29,10 @@ from tests.support.core.builders import (
 )
 from tests.support.core.looks import rules, watch
 from tests.support.core.outages import Step
+from tests.support.core.updates import updated, updating
 
 HOUR = 3600
 SETS = (MachineSet("old", "old", 1, 3, outdated=True, moves=True), MachineSet("new", "new", 1, 0, outdated=False))
-
-
-def updating(name: str, since: float = 0, **changes: object) -> Machine:
-    facts = {"updating": "InPlaceUpdating: rebooting", "update_changed_at": after(since), "ready_since": after(since)}
-    return down(name, **facts | changes)
-
-
-def updated(name: str, at: float, **changes: object) -> Machine:
-    return machine(name, **{"update_changed_at": after(at), "ready_since": after(at)} | changes)
 
 
 def workers(second: float, first: Machine, *others: Machine) -> Snapshot:

@@ -1,37 +1,19 @@
 """Tests of which notifications a run sends, and of the IDs that deduplicate them."""
 
-from collections.abc import Iterable
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 import pytest
 
-from guards.core.lease_state import Action, RemediationRecord, State
-from guards.core.model import Machine
-from guards.core.poll import Poll
-from guards.core.rollout.advance import advance
-from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.notifications import Event, Message, last_message, news
+from guards.core.lease_state import State
+from guards.core.rollout.messages.notifications import Event, last_message, news
 from guards.core.rollout.rules.pause_commands import pause_commands
-from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
-from tests.support.core.builders import NOON, after, deleting, old, parameters, snapshot
+from tests.support.core.builders import NOON, after, deleting, old, snapshot
+from tests.support.core.notifications import ASKED, REBOOT, at, told
 from tests.support.messages import says
-
-ASKED = parameters(workflowNamespace="argo", workflowName="capi-x", workflowUid="uid-of-the-run")
-REBOOT = RemediationRecord(
-    Action.REBOOT, "w-1", "uid-w-1", NOON, "uid-of-the-run", "uid-workers", 1, State.SENT, why="it hangs"
-)
-
-
-def at(moment: datetime, *machines: Machine, memory: RunState | None = None) -> Poll:
-    return advance(memory or RunState(started_at=NOON), snapshot(*machines, at=moment), ASKED)
-
-
-def told(poll: Poll, acts: Iterable[RemediationRecord] = ()) -> list[Message]:
-    return list(news(poll, decide(poll, Scope.WORKERS), Scope.WORKERS, acts))
 
 
 def test_no_notification_is_sent_before_a_rollout_starts() -> None:

@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from ci.cluster.settings import BIN
-from tests.authoring.manifests.test_health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.cluster.management import ROOT
+from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object
 
 pytestmark = pytest.mark.gitops

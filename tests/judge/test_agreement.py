@@ -29,8 +29,8 @@ from guards.probes.talos_config import talos_config
 from guards.shared.preconditions import parse_probes
 from guards.talos.talosctl import SWITCH
 from tests.judge.commits import BEFORE, COMMITS, Commit, varied
-from tests.preconditions.test_images import environment
 from tests.support.core.builders import old, parameters, pool, snapshot
+from tests.support.probes.images import environment
 from tests.support.probes.workers import Stored, stored
 from tests.support.talos.samples import DISK
 from tests.support.verify.trees import committed, report, written

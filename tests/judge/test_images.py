@@ -13,8 +13,8 @@ from guards.judge.successor import Means, Successor
 from guards.probes import images as probe
 from guards.probes.successors import OF_IMAGES
 from tests.judge.pools import installer, levels, part, successor, talos
-from tests.preconditions import test_images as live
 from tests.support.api.faulty import Faulty, reply
+from tests.support.probes import images as live
 from tests.support.probes.workers import workers
 
 KUBELET, PLANE = "ghcr.io/siderolabs/kubelet:v1.35.1", ("apiserver", "controller-manager", "scheduler", "proxy")

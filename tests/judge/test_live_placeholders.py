@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from guards.core.outcomes import Status
-from tests.preconditions.test_images import metal3, statuses, talos
 from tests.support.api.faulty import Faulty, reply
+from tests.support.probes.images import metal3, statuses, talos
 from tests.talos.test_config_probe import context, evaluated, script
 
 

@@ -8,7 +8,7 @@ from guards.core.outcomes import Status
 from guards.judge.successor import NOWHERE, Part
 from guards.shared.located import written
 from tests.judge.pools import found, installer, levels, part, successor, talos
-from tests.preconditions.test_images import SECRET, environment, evaluated
+from tests.support.probes.images import SECRET, environment, evaluated
 from tests.support.probes.workers import stored, workers
 
 RELEASE = "https://github.com/siderolabs/talos/releases/download/{}/initramfs-amd64.xz"

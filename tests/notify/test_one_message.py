@@ -11,10 +11,10 @@ from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.parameters import Notify
 from guards.runner import notifier as notify
-from tests.core.test_news import ASKED
 from tests.notify.inbox import Inbox
 from tests.notify.inbox import receiver as receiver_with
 from tests.support.core.builders import NOON, after
+from tests.support.core.notifications import ASKED
 from tests.support.kube.served import StandingClock
 
 END = Result(Exit.REFUSED, "two are down")

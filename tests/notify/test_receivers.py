@@ -15,8 +15,8 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.parameters import Notify
 from guards.runner.receivers import DISCORD_LIMIT, request
-from tests.core.test_news import ASKED, REBOOT, at, told
 from tests.support.core.builders import NOON, old
+from tests.support.core.notifications import ASKED, REBOOT, at, told
 
 GOLDEN = Path(__file__).parent / "golden"
 URLS = {

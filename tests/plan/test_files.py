@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, written
-from tests.verify import test_topology as topology
 from workflows.live.insight import Level
 from workflows.plan.files import Files, NoPools, read
 

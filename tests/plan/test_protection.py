@@ -8,10 +8,10 @@ import yaml
 
 from guards.core.permits import Gate, Override
 from tests.plan.test_enforced import SITE
-from tests.plan.test_removals import commit, control_plane, without
+from tests.support.plan.removals import commit, control_plane, without
 from tests.support.status.world import Person, parameters, reader
+from tests.support.verify.pruning import ARGO
 from tests.support.verify.trees import CLUSTER
-from tests.verify.test_pruned import ARGO
 from workflows.live.mode import Mode
 from workflows.manifests.admission import objects
 from workflows.plan import protection

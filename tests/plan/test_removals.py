@@ -9,58 +9,28 @@ import pytest
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.plan.test_enforced import GATED
 from tests.plan.test_files import newer
+from tests.support.plan.removals import (
+    AUTOSCALED,
+    NONE,
+    Manifests,
+    commit,
+    compare,
+    control_plane,
+    deleted,
+    outputs,
+    without,
+)
 from tests.support.status.world import parameters, reader, world
-from tests.support.verify.trees import CLUSTER, committed, written
-from tests.verify import test_topology as topology
-from tests.verify.test_pruned import ARGO, FLUX, RENAMED
+from tests.support.verify import topology
+from tests.support.verify.pruning import ARGO, FLUX, RENAMED
+from tests.support.verify.trees import CLUSTER
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Commits, Plan, of_cluster, of_files
-from workflows.plan.files import Files, read
-from workflows.plan.markdown import markdown
-from workflows.plan.screen import headline, names, plans_of, screen
+from workflows.plan.files import Files
+from workflows.plan.screen import headline, names
 
-Manifests = dict[str, str]
-NONE = "no machine is replaced"
 POOLS = {"homelab-cp": 3, "homelab-storage": 3, "homelab-workers": 4}
 RKE2 = CLUSTER.replace("TalosControlPlane", "RKE2ControlPlane")
-AUTOSCALED = "".join(
-    f"\n    cluster.x-k8s.io/cluster-api-autoscaler-node-group-{limit}-size: '{size}'"
-    for limit, size in (("min", 1), ("max", 9))
-)
-
-
-def compare(folder: Path, before: Manifests, after: Manifests) -> Files:
-    committed(written(folder, before))
-    return read(str(written(folder, after)), "HEAD")
-
-
-def commit(folder: Path, after: str, before: str = CLUSTER, by: str = FLUX) -> Files:
-    assert after != before
-    return compare(folder, {"lab/all.yaml": before, "by.yaml": by}, {"lab/all.yaml": after})
-
-
-def control_plane(replicas: int, text: str = CLUSTER) -> str:
-    head, name, rest = text.partition("name: homelab-cp\n")
-    return head + name + rest.replace("replicas: 3", f"replicas: {replicas}", 1)
-
-
-def without(kind: str) -> str:
-    return "---\n".join(each for each in CLUSTER.split("---\n") if f"\nkind: {kind}\n" not in each)
-
-
-def deleted(found: Plan | Commits) -> dict[str, int | None]:
-    """Return the number of deleted machines per pool as in the JSON, and assert that text and Markdown name the same
-    pools.
-    """
-    pools = {each.name: each.deleted for plan in plans_of(found) for each in plan.removals}
-    for text in outputs(found):
-        assert all(name in text for name in pools)
-        assert not pools or (NONE not in text and "nothing to do" not in text)
-    return pools
-
-
-def outputs(found: Plan | Commits) -> list[str]:
-    return ["\n".join(line for line, _ in screen(found, 500)), "\n".join(markdown(found)), found.model_dump_json()]
 
 
 @pytest.mark.thorough

@@ -10,9 +10,9 @@ import pytest
 from guards.core.rollout.rules.strategy import strategy_of
 from guards.judge.successor import BLANK_POOL
 from tests.plan.test_files import errors, newer, why
-from tests.plan.test_removals import AUTOSCALED, NONE, Manifests, commit, compare, control_plane, deleted, outputs
+from tests.support.plan.removals import AUTOSCALED, NONE, Manifests, commit, compare, control_plane, deleted, outputs
+from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, application, committed, flux, report, written
-from tests.verify import test_topology as topology
 from workflows.plan.document import of_files
 from workflows.plan.files import read
 from workflows.plan.screen import headline

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.checks.test_config import METAL
 from tests.plan.test_files import errors, newer
-from tests.plan.test_removals import Manifests, compare
+from tests.support.checks.config import METAL
+from tests.support.plan.removals import Manifests, compare
+from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, flux, written
-from tests.verify import test_topology as topology
 from workflows import template
 from workflows.plan.document import of_files
 from workflows.plan.screen import headline

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.checks.test_config import METAL, POOL, query
 from tests.plan.test_enforced import GATED, change
 from tests.plan.test_files import newer
+from tests.support.checks.config import METAL, POOL, query
 from tests.support.verify.trees import CLUSTER
 from workflows import template
 from workflows.plan.document import Commits, of_files

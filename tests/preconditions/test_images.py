@@ -9,64 +9,24 @@ from typing import Any
 
 import pytest
 import urllib3
-import yaml
 
-from guards.core.outcomes import Outcome, Status
+from guards.core.outcomes import Status
 from guards.kube.ports import Object
-from guards.parameters import Scope
 from guards.probes import images as probe
-from guards.probes.context import Context
 from guards.probes.image_lookup import REDIRECTS
-from guards.shared.preconditions import valid_waiver
 from tests.support import registry
 from tests.support.api.faulty import Faulty, Reply, reply, reset
 from tests.support.checks.sources import AUTHORITY, TLS
-from tests.support.core.builders import after, old, parameters, pool, snapshot
-from tests.support.probes.workers import Stored, stored, workers
+from tests.support.probes.images import SECRET, environment, evaluated, metal3, patches, statuses, talos
+from tests.support.probes.workers import stored, workers
 
 FAILED, UNKNOWN, SKIPPED = Status.FAILED, Status.UNKNOWN, Status.SKIPPED
-SECRET = "hunter2"
 
 
 @pytest.fixture
 def server() -> Iterator[Faulty]:
     with closing(Faulty()) as found:
         yield found
-
-
-def evaluated(
-    objects: list[Object], *, kept: Any = None, at: float = 0, pools: int = 1, version: str = "v1.35.1", **knobs: Any
-) -> list[Outcome]:
-    poll = snapshot(old("w-1"), at=after(at))
-    context = Context(Stored(objects), parameters(**knobs), poll, kept={} if kept is None else kept)
-    found = [each for _ in range(pools) for each in probe.images(context, pool(Scope.WORKERS, version=version))]
-    for each in found:
-        valid_waiver(f"{each.rule}/{each.name}")
-        assert SECRET not in repr(each)
-    return found
-
-
-def statuses(objects: list[Object], **options: Any) -> list[Status]:
-    """Return the statuses for a pool without a version, from which no default image follows."""
-    return [each.status for each in evaluated(objects, version="", **options)]
-
-
-def metal3(url: str, checksum: str = "0" * 64, **more: str) -> list[Object]:
-    return workers("Metal3MachineTemplate", {"image": {"url": url, "checksum": checksum, **more}})
-
-
-def patches(*mirrors: str, image: str = "talos/installer:v1") -> Object:
-    """Return Talos patches that set the installer image and its registry mirrors.
-
-    Fallback to the origin is off, so only the mirrors are contacted.
-    """
-    registries = {"mirrors": {"*": {"endpoints": list(mirrors), "skipFallback": True}}}
-    machine = {"install": {"image": f"registry.invalid/{image}"}, "registries": registries}
-    return {"strategicPatches": [yaml.safe_dump({"machine": machine})]}
-
-
-def talos(*mirrors: str, **options: str) -> list[Object]:
-    return workers("DevMachineTemplate", {}, patches(*mirrors, **options))
 
 
 def challenge(realm: str) -> bytes:
@@ -198,13 +158,6 @@ def test_image_check_is_skipped_or_inconclusive_if_the_pools_image_cannot_be_det
     assert statuses(metal3("")[:1]) == [UNKNOWN]
     assert statuses(workers("MetalMachineTemplate", {"serverClassRef": {"name": "absent"}})) == [UNKNOWN]
     assert statuses(workers("DevMachineTemplate", {}, {"strategicPatches": [f"[{SECRET}"]})) == [UNKNOWN]
-
-
-def environment(name: str, initrd: str = "new", status: str = "True") -> Object:
-    url = f"http://user:{SECRET}@boot.invalid"
-    spec = {"kernel": {"url": f"{url}/kernel"}, "initrd": {"url": f"{url}/new"}}
-    conditions = [{"url": f"{url}/kernel", "status": "True"}, {"url": f"{url}/{initrd}", "status": status}]
-    return stored("Environment", name, spec=spec, status={"conditions": conditions})
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import yaml
 from guards.kube.access import Kind
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.preconditions import Probe
-from tests.checks.test_config import METAL, query
+from tests.support.checks.config import METAL, query
 from tests.support.core.builders import old, parameters, snapshot
 from tests.support.probes.workers import Stored
 from workflows import template

@@ -21,8 +21,8 @@ from guards.shared.workload_access import DISRUPTION_BUDGETS
 from guards.storage.cloudnativepg.profile import profile
 from tests.preconditions.test_disruption_budgets import budget
 from tests.preconditions.test_rules import permitted, with_results
-from tests.records.test_remediation import against
 from tests.support.core.builders import NOON
+from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll, record, sets, with_gate
 from tests.support.probes.workers import Stored, stored
 from tests.support.storage.cloudnativepg import KEPT, World, on, ready

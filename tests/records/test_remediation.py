@@ -4,12 +4,8 @@ from typing import Any
 
 import pytest
 
-from guards.core.evidence import Round
-from guards.core.lease_state import Action, LeaseState
+from guards.core.lease_state import Action
 from guards.core.model import Machine
-from guards.core.poll import Poll
-from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import Case, objections
 from tests.support.core.builders import WORKERS, pool
 from tests.support.gate.builders import (
     BEHIND,
@@ -28,17 +24,12 @@ from tests.support.gate.builders import (
     make_poll,
     vacant,
 )
+from tests.support.gate.objections import against
 
 BROKEN, REBOOTING = failed("w-1", 900), failed("w-1", 60)
 FAILS = {"checks": {CEPH: FAILING}}
 SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "memory": {"passed": {"ceph": (ago(2000), ago(0))}}}
-RULES = ("R-data", "R-successor")
 OPEN = "[R-data] the replacement of w-0 is open, and waits for a new Machine"
-
-
-def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: tuple[str, ...] = RULES) -> list[str]:
-    case = Case(stuck, Rung(action, ""), poll, LeaseState(), Round(poll.now, {}, {}))
-    return [f"[{each.rule}] {each.text}" for each in objections(case) if each.rule in rules]
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.topology import item
 from tests.support.verify.trees import ruled
-from tests.verify.test_topology import item
 from workflows.verify.rules.groups import misspelt
 
 CORE, PLANE = "cluster.x-k8s.io", "controlplane.cluster.x-k8s.io"

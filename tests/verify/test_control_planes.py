@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.plan.test_removals import NONE, compare, outputs
+from tests.support.plan.removals import NONE, compare, outputs
 from tests.support.verify.trees import written
 from workflows.plan.document import of_files
 from workflows.verify.judge import judge

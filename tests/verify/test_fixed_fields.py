@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.verify.topology import CLASS, OLD_CLASS
+from tests.support.verify.topology import CLUSTER as CLASSY
 from tests.support.verify.trees import compared, line_of, part
-from tests.verify.test_topology import CLASS, OLD_CLASS
-from tests.verify.test_topology import CLUSTER as CLASSY
 
 REFUSED = "must not: the API server refuses that; give it a new name"
 TALOS = """\

@@ -4,12 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.verify.trees import CLUSTER, application, compared, flux, line_of
+from tests.support.verify.pruning import ARGO, FLUX, RENAMED
+from tests.support.verify.trees import CLUSTER, application, compared, line_of
 from workflows.verify.rules.pruned import DELETED, OWNED
 
-ARGO = application(source="path: lab", more="  syncPolicy:\n    automated:\n      prune: true\n")
-FLUX = flux("lab", "./lab", ",\n  prune: true")
-RENAMED = CLUSTER.replace("  name: homelab-workers\n", "  name: homelab-storage\n")
 MARK = "  annotations:\n    "
 
 

@@ -11,20 +11,12 @@ from typing import Any
 import pytest
 from lupa.lua51 import LuaError
 
+from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object, health
 from workflows.manifests.admission import health as hints
 from workflows.site import Site
 
-RECORDED = json.loads((Path(__file__).parents[2] / "kube/recorded/talos.json").read_text())
-DEPLOYMENTS = "cluster.x-k8s.io/v1beta2/machinedeployments"
-CONTROL_PLANES = "controlplane.cluster.x-k8s.io/v1alpha3/taloscontrolplanes"
 KEY = "resource.customizations.health."
-
-
-def at(moment: str, path: str) -> Object:
-    """Return a copy of the only object of a kind at one moment of the recorded rollout."""
-    (key,) = RECORDED["moments"][moment]["seen"][path]
-    return json.loads(json.dumps(RECORDED["objects"][path][key]))
 
 
 @pytest.fixture(scope="session")
@@ -96,15 +88,6 @@ def test_argo_cd_rates_a_machine_deployment_healthy_while_it_waits_for_a_control
     assert deployment["status"]["phase"] == "ScalingUp"
     assert "KubernetesVersionSkew" in json.dumps(recorded["machineSet"]), "a new Machine waits for the control plane"
     assert health(ours["MachineDeployment"], deployment)[0] == "Healthy"
-
-
-CONTROL_PLANE = {
-    "created": ("Progressing", "Resized: Scaling up control plane to 3 replicas (actual 2)"),
-    "workers-gone": ("Healthy", ""),
-    "control-plane-deleting": ("Progressing", "MachinesSpecUpToDate: Rolling 3 replicas with outdated spec"),
-    "control-plane-new-machine": ("Progressing", "MachinesSpecUpToDate: Rolling 2 replicas with outdated spec"),
-    "control-plane-rolled": ("Progressing", "Ready: WaitingForStartupTimeout"),
-}
 
 
 @pytest.mark.parametrize("moment", MOMENTS)

@@ -15,9 +15,9 @@ from guards.kube.api.transport import ConnectionFailed, Limits, Transport
 from guards.kube.errors import NotConfigured
 from tests.kube.api.test_connect import NOWHERE, kubeconfig
 from tests.kube.api.test_service_account import POD, service_account
-from tests.kube.api.test_tls import HERE, ca_file, context, serving
 from tests.support.api.canary import plant
 from tests.support.api.faulty import Faulty, reply
+from tests.support.api.tls import HERE, ca_file, context, serving
 from tests.support.talos.pki import Authority
 
 PROXY = "http://127.0.0.1:3128"

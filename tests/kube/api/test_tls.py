@@ -2,7 +2,6 @@
 
 import ipaddress
 import ssl
-import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from datetime import timedelta
@@ -24,35 +23,14 @@ from tests.kube.api.test_service_account import service_account
 from tests.kube.api.test_writes import WRITES, Write
 from tests.support.api import canary
 from tests.support.api.faulty import Faulty, reply
+from tests.support.api.tls import ELSEWHERE, HERE, ca_file, context, serving
 from tests.support.api.wire import names, page
 from tests.support.talos.pki import DAY, NOW, Authority, Pair
-
-HERE, ELSEWHERE = "127.0.0.1", "127.0.0.2"
 
 
 @pytest.fixture(scope="module")
 def authority() -> Authority:
     return Authority(name="kubernetes")
-
-
-def context(pair: Pair) -> ssl.SSLContext:
-    made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    with tempfile.NamedTemporaryFile() as file:
-        file.write(pair.crt + pair.key)
-        file.flush()
-        made.load_cert_chain(file.name)
-    return made
-
-
-@contextmanager
-def serving(tls: ssl.SSLContext | None) -> Iterator[Faulty]:
-    server = Faulty(tls)
-    server.url = server.url.replace("http://", "https://")
-    server.script = [reply(200, page("a"))]
-    try:
-        yield server
-    finally:
-        server.close()
 
 
 @contextmanager
@@ -67,12 +45,6 @@ def client_of(server: Faulty, ca: Path, limits: Limits, fake_time: FakeTime | No
         yield made
     finally:
         made.close()
-
-
-def ca_file(folder: Path, authority: Authority) -> Path:
-    path = folder / "ca.crt"
-    path.write_bytes(authority.crt)
-    return path
 
 
 def tomorrow(own: Authority) -> Pair:

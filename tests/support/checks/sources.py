@@ -9,8 +9,8 @@ import yaml
 from guards.checks.evaluator import Evaluator
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck
-from tests.kube.api.test_tls import context
 from tests.support.api.faulty import Faulty, Reply, Request, reply
+from tests.support.api.tls import context
 from tests.support.talos.pki import Authority
 
 TOKEN = "token-that-no-message-may-quote"

@@ -1,0 +1,15 @@
+"""A helper that lists the objections to a remediation in enforce mode."""
+
+from guards.core.evidence import Round
+from guards.core.lease_state import Action, LeaseState
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.core.remediation.ladder import Rung
+from guards.core.remediation.objections import Case, objections
+
+RULES = ("R-data", "R-successor")
+
+
+def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: tuple[str, ...] = RULES) -> list[str]:
+    case = Case(stuck, Rung(action, ""), poll, LeaseState(), Round(poll.now, {}, {}))
+    return [f"[{each.rule}] {each.text}" for each in objections(case) if each.rule in rules]
