@@ -71,7 +71,7 @@ class Recorded:
 
 def sample(moment: str) -> Recorded:
     """For your own file: `Recorded(json.loads(Path("recorded.json").read_text())["items"], datetime.now(UTC))`."""
-    recording = json.loads(Path("tests/kube/recorded/talos.json").read_text())
+    recording = json.loads(Path("tests/guards/kube/recorded/talos.json").read_text())
     seen = recording["moments"][moment]
     paths = {path: keys for path, keys in seen["seen"].items() if "/v1beta1/" not in path}
     items = [recording["objects"][path][key] for path, keys in paths.items() for key in keys]

@@ -37,7 +37,7 @@ def parser() -> argparse.ArgumentParser:
         "nodes", help="create a kubeadm cluster of 3 + 3 real nodes in Docker, and kind to manage it"
     )
     real.add_argument("name", nargs="?", default="nodes", help="of the Cluster and its namespace; default: nodes")
-    recording = verbs.add_parser("record", help="record objects in moments of a roll into tests/kube/recorded")
+    recording = verbs.add_parser("record", help="record objects in moments of a roll into tests/guards/kube/recorded")
     recording.add_argument("kind", choices=lab.KINDS)
     gone = verbs.add_parser("delete-lab", help="delete a workload cluster and wait")
     gone.add_argument("name")

@@ -40,7 +40,7 @@ class Look:
         return all(set(map(key, self.objects[new])) == set(map(key, self.objects[old])) for new, old in pairs)
 
 
-TARGET = ROOT / "tests" / "kube" / "recorded"
+TARGET = ROOT / "tests" / "guards" / "kube" / "recorded"
 NAME = "homelab"
 VERSION = "v1.35.1"
 """The Kubernetes version to which the recorded test clusters are upgraded, from v1.35.0."""

@@ -19,7 +19,7 @@ from tests.bench.homelab import CONTROL_PLANES, DEPLOYMENTS, MACHINES, SETS, rol
 from tests.bench.management import Management
 from tests.bench.program import Program
 from tests.bench.table import Row, Sizes
-from tests.steps.test_process import kubeconfig
+from tests.guards.test_process import kubeconfig
 
 STEP = (sys.executable, "-m", "guards", "workers", "--cluster-name", "homelab", "--scope", "workers")
 LOOP = """

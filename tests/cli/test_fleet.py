@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from guards.kube.access import WORKFLOW
-from tests.kube.argo.test_queue import queued
+from tests.guards.kube.argo.test_queue import queued
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import Run

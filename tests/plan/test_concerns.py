@@ -14,10 +14,10 @@ from guards.kube.access import LEASE
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
+from tests.guards.talos.test_certificate import TALOS
 from tests.plan.test_screens import next_roll
 from tests.support.status.world import Person, parameters, reader, supervised, world
 from tests.support.talos.pki import NOW
-from tests.talos.test_certificate import TALOS
 from workflows.plan.ahead import Ahead, certificate_ends, look_ahead
 from workflows.plan.concerns import concerns
 from workflows.plan.document import of_cluster

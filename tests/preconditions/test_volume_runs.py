@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from guards.core.verdict import Finding, Wait
+from tests.guards.probes.test_volumes import serve
 from tests.preconditions.test_plan_agrees import Live
-from tests.preconditions.test_volumes import serve
 from tests.support.gate.polls import make_poll
 from tests.support.hooks.argo import BEFORE
 from tests.support.probes.served import ProbingWithHooks

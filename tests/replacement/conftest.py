@@ -1,5 +1,5 @@
-"""Marks every test in this folder as thorough, because each simulates a whole rollout. tests/records and tests/permits
-cover the same rules in the fast suite.
+"""Marks every test in this folder as thorough, because each simulates a whole rollout. The tests in
+tests/guards/core/gate cover the same rules in the fast suite.
 """
 
 import pytest

@@ -3,7 +3,7 @@
 from tests.seeded.bug import Bug
 
 PREFLIGHT, REFUSALS = "guards/core/rollout/preflight.py", "guards/core/rollout/rules/requirements.py"
-T = "tests/core/test_"
+T = "tests/guards/core/rollout/test_"
 
 BUGS = (
     Bug("absent-surge-is-0", "guards/core/rollout/rules/strategy.py", 'surge not in (0, "0")', 'surge not in (0, "0", None)',
@@ -52,7 +52,7 @@ BUGS = (
         T + "preflight.py::test_preflight_refuses_the_cluster_as_unhealthy_if_a_machine_is_down_and_nothing_is_rolling_out"),
     Bug("converged-too-early", "guards/core/rollout/preflight.py", "age(newest, poll) < SETTLED",
         "False",
-        "tests/core/test_preflight.py::test_preflight_treats_a_rollout_as_finished_only_once_all_machines_have_been_ready_for_30_seconds"),
+        "tests/guards/core/rollout/test_preflight.py::test_preflight_treats_a_rollout_as_finished_only_once_all_machines_have_been_ready_for_30_seconds"),
     Bug("superseded-last", PREFLIGHT, "    if newer_run and _is_within_budget(poll):\n", "    if False:\n",
         T + "preflight.py::test_preflight_ends_as_superseded_if_a_newer_run_exists_even_though_the_cluster_is_paused"),
     Bug("breach-at-the-begin", PREFLIGHT, " or [*violations(poll)]", "",

@@ -32,17 +32,29 @@ REMEDIATION, LEDGER, ACT = (
     "guards/runner/remediator.py",
 )
 OUT, J, P = (
-    "tests/core/test_the_end_of_an_outage.py::",
-    "tests/core/test_clock_jumps.py::",
-    "tests/core/test_handover_pairs.py::",
+    "tests/guards/core/rollout/test_the_end_of_an_outage.py::",
+    "tests/guards/core/test_clock_jumps.py::",
+    "tests/guards/core/rollout/test_handover_pairs.py::",
 )
-M, N = "tests/core/test_quorum_counts_members.py::", "tests/core/test_incomplete_rollouts.py::"
-K, L = "tests/kube/lease/test_annotations.py::", "tests/kube/lease/test_takeover.py::"
-A, R = "tests/remediation/test_last_words_and_old_acts.py::", "tests/remediation/test_refused_reboots.py::"
-E, B = "tests/remediation/test_evidence_never_gathered.py::", "tests/remediation/test_reboot_proof_and_clocks.py::"
-C, S = "tests/remediation/test_clock_jumps_and_acts.py::", "tests/remediation/test_silence_that_counts.py::"
-W = "tests/remediation/test_neighbours_at_the_look_of_an_act.py::"
-ODD = "tests/kube/lease/test_malformed.py::"
+M, N = (
+    "tests/guards/core/remediation/test_quorum_counts_members.py::",
+    "tests/guards/core/rollout/test_incomplete_rollouts.py::",
+)
+K, L = "tests/guards/kube/lease/test_annotations.py::", "tests/guards/kube/lease/test_takeover.py::"
+A, R = (
+    "tests/guards/runner/remediation/test_last_words_and_old_acts.py::",
+    "tests/guards/runner/remediation/test_refused_reboots.py::",
+)
+E, B = (
+    "tests/guards/runner/remediation/test_evidence_never_gathered.py::",
+    "tests/guards/runner/remediation/test_reboot_proof_and_clocks.py::",
+)
+C, S = (
+    "tests/guards/runner/remediation/test_clock_jumps_and_acts.py::",
+    "tests/guards/core/remediation/test_silence_that_counts.py::",
+)
+W = "tests/guards/core/remediation/test_neighbours_at_the_look_of_an_act.py::"
+ODD = "tests/guards/kube/lease/test_malformed.py::"
 
 BUGS = (
     # outages
@@ -111,11 +123,11 @@ BUGS = (
     Bug("a-heard-by-others", REMEDIATION, "machine.kubelet_silent\n        and ", "",
         S + "test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable"),
     Bug("a-only-its-own-scope", PROOF, "is BudgetScope.CLUSTER else poll.up_to(scope)", "is BudgetScope.CLUSTER else (scope,)",
-        "tests/remediation/test_neighbours_at_the_look_of_an_act.py::test_down_control_plane_machine_always_blocks_remediating_a_worker"),
+        "tests/guards/core/remediation/test_neighbours_at_the_look_of_an_act.py::test_down_control_plane_machine_always_blocks_remediating_a_worker"),
     Bug("a-full-disk", "guards/kube/capi/machines.py", "node.status is Ready.TRUE:", "condition(item, where, \"NodeHealthy\").status is Ready.TRUE:",
-        "tests/kube/capi/test_machine_signs.py::test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_as_disk_pressure"),
+        "tests/guards/kube/capi/test_machine_signs.py::test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_as_disk_pressure"),
     Bug("a-own-node-by-reference", PROOF, "any(same_host(ours, name) for name in called)", "same_host(ours, case.machine.node)",
-        "tests/remediation/test_own_node_without_a_reference.py::test_run_does_not_remediate_the_machine_that_hosts_its_own_pod_even_if_the_node_ref_is_missing"),
+        "tests/guards/core/remediation/test_own_node_without_a_reference.py::test_run_does_not_remediate_the_machine_that_hosts_its_own_pod_even_if_the_node_ref_is_missing"),
     Bug("a-set-clock-proves", REMEDIATION, "min(booted, asked_at - own.up_for) >= since and own.up_for < act.at - before",
         "booted >= since", B + "test_machine_whose_clock_was_set_forward_is_not_mistaken_for_having_rebooted"),
     Bug("a-any-boot-proves", REMEDIATION, "isinstance(own, Answer) and is_itself(machine, own, poll.snapshot.machines)", "isinstance(own, Answer)",
@@ -143,7 +155,7 @@ BUGS = (
     Bug("k-act-forgotten-at-once", TENURE, "if one.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]", "]",
         A + "test_record_of_a_reboot_or_delete_is_kept_if_the_machine_disappears_only_briefly"),
     Bug("h-hand-over-ends-out-of-sight", "guards/core/rollout/tracking/handover.py", "return memory.outage_since is not None or any(", "return any(",
-        "tests/core/test_handover_pairs.py::test_workload_api_outage_while_two_control_plane_replacements_overlap_does_not_fail_the_run"),
+        "tests/guards/core/rollout/test_handover_pairs.py::test_workload_api_outage_while_two_control_plane_replacements_overlap_does_not_fail_the_run"),
     Bug("h-hand-over-for-ever", "guards/core/rollout/tracking/handover.py", "return memory.outage_since is not None or any(", "return True or any(",
-        "tests/core/test_handover_pairs.py::test_machine_that_failed_before_an_api_outage_still_counts_as_down_during_the_outage"),
+        "tests/guards/core/rollout/test_handover_pairs.py::test_machine_that_failed_before_an_api_outage_still_counts_as_down_during_the_outage"),
 )  # fmt: skip

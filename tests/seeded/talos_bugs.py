@@ -4,8 +4,8 @@ from tests.seeded.bug import Bug
 
 AUTHORITY, CONNECTION, SILENCE = "guards/talos/authority.py", "guards/talos/connection.py", "guards/talos/no_answer.py"
 BACKSTOP_KNOBS, CLIENT = "guards/talos/rounds.py", "guards/talos/client.py"
-STRANGERS = "tests/talos/test_foreign_servers.py::test_"
-REBOOT = "tests/talos/test_reboot.py::test_"
+STRANGERS = "tests/guards/talos/test_foreign_servers.py::test_"
+REBOOT = "tests/guards/talos/test_reboot.py::test_"
 RULES = STRANGERS + "machine_that_violates_http2_is_classified_as_broken"
 
 BUGS = (
@@ -28,21 +28,21 @@ BUGS = (
         CONNECTION,
         "kind != _SETTINGS",
         "False",
-        "tests/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[goaway]",
+        "tests/guards/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[goaway]",
     ),
     Bug(
         "t-an-acknowledgement-greets",
         CONNECTION,
         "flags & _ACK",
         "False",
-        "tests/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[acknowledged]",
+        "tests/guards/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[acknowledged]",
     ),
     Bug(
         "t-broken-is-gone",
         CONNECTION,
         "            self.lost = error\n",
         "",
-        "tests/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[wrong-later]",
+        "tests/guards/talos/test_foreign_servers.py::test_http2_protocol_violation_is_classified_as_a_broken_response[wrong-later]",
     ),
     Bug(
         "t-endless-greeting",
@@ -56,7 +56,7 @@ BUGS = (
         "guards/talos/methods.py",
         "await within(connection.limits.call, self._answer(connection, request))",
         "await self._answer(connection, request)",
-        "tests/talos/test_no_answer.py::test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs",
+        "tests/guards/talos/test_no_answer.py::test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs",
     ),
     Bug(
         "t-stranger-hides-a-silence",

@@ -10,8 +10,8 @@ RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "wo
 UNATTENDED, LOOK, FLAGS = "guards/core/rollout/resync.py", "guards/runner/backstop.py", "guards/flags.py"
 T, U, L = (
     "tests/authoring/manifests/test_trigger.py::",
-    "tests/core/test_unattended.py::",
-    "tests/steps/test_backstop.py::",
+    "tests/guards/core/rollout/test_unattended.py::",
+    "tests/guards/runner/test_backstop.py::",
 )
 F, B = (
     "tests/authoring/manifests/test_filter.py::test_sensor_filter_accepts_only_spec_changes_of_a_labelled_control_plane_that_is_not_being_deleted",
@@ -73,7 +73,7 @@ BUGS = (
     Bug("look-all-is-well", LOOK, "Result(wrong[0].exit if wrong else Exit.DONE,", "Result(Exit.DONE,",
         L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
     Bug("look-silent", LOOK, "    if not found:\n", "    if False:\n", L + "test_backstop_command_succeeds_with_a_note_if_a_namespace_has_no_control_plane"),
-    Bug("flags-of-others", FLAGS, "    if foreign:\n", "    if False:\n", "tests/steps/test_flags.py::test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error"),
+    Bug("flags-of-others", FLAGS, "    if foreign:\n", "    if False:\n", "tests/guards/test_flags.py::test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error"),
     Bug("sensor-reads", ACCESS, 'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)',
         'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create", "list")),)', LITTLE),
     Bug("source-everything", ACCESS, '= ("list", "watch"), ', "= READ, ", LITTLE),

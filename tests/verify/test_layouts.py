@@ -14,7 +14,7 @@ from workflows.verify.findings import RULES, Finding
 from workflows.verify.judge import NOBODY, judge
 
 OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image"}
-"""These read the same objects as `talos-version`. tests/judge covers them."""
+"""These read the same objects as `talos-version`. tests/guards/judge covers them."""
 
 
 def twins() -> Iterator[ParameterSet]:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from tests.support.export.lua import Object
 
-RECORDED = json.loads((Path(__file__).parents[2] / "kube/recorded/talos.json").read_text())
+RECORDED = json.loads((Path(__file__).parents[2] / "guards/kube/recorded/talos.json").read_text())
 DEPLOYMENTS = "cluster.x-k8s.io/v1beta2/machinedeployments"
 CONTROL_PLANES = "controlplane.cluster.x-k8s.io/v1alpha3/taloscontrolplanes"
 

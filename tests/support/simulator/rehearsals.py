@@ -9,19 +9,19 @@ from workflows.rehearse.rehearsal import Rehearsal
 NOT_PLAYED = {
     "R-memory": (
         "it takes thousands of machines to overflow the state in the Lease",
-        "tests/remediation/test_objections_name_their_evidence.py",
+        "tests/guards/core/remediation/test_objections_name_their_evidence.py",
     ),
     "R-data": (
         "rehearsals assume that health checks pass",
-        "tests/simulator/test_enforced_objections.py",
+        "tests/guards/simulator/test_enforced_objections.py",
     ),
     "R-successor": (
         "it takes a second commit that upgrades the control plane of an enforced cluster",
-        "tests/simulator/test_enforced_objections.py",
+        "tests/guards/simulator/test_enforced_objections.py",
     ),
     "Q-others": (
         "a control plane of one machine is refused before the run begins",
-        "tests/core/test_quorum_names_its_evidence.py",
+        "tests/guards/core/remediation/test_quorum_names_its_evidence.py",
     ),
 }
 """The remediation (R) and quorum (Q) rules that no `rehearse` scenario triggers.

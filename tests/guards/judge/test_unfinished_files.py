@@ -1,0 +1,50 @@
+"""A file is not refused for a value that something fills in later, or for a document that is newer than talosctl."""
+
+from typing import Any
+
+import pytest
+
+from guards.judge.rules import judge
+from guards.judge.successor import Means
+from guards.talos.talosctl import Rejection
+from tests.guards.judge.pools import levels, successor, talos
+from tests.support.talos.samples import document, file, strategic
+
+
+class Rejecting:
+    """A talosctl that knows no kind."""
+
+    version = "v1.12.6"
+
+    def rejection_of(self, *_: Any) -> Rejection:
+        return Rejection(0, "not registered")
+
+    def knows(self, _document: str) -> bool:
+        return True
+
+
+def errors(config: Any, means: Means) -> list[str]:
+    return [rule.name for rule, found in judge(successor(config=config, means=means)) if found.level == "error"]
+
+
+@pytest.mark.parametrize("image", ["ENC[AES256_GCM,data:a]", "{{ .a }}", "$(A)", "${A}", "<path:a#b>", "INSTALLER"])
+def test_an_image_that_is_filled_in_later_is_refused_only_once_it_is_applied(image: str) -> None:
+    config = talos({"machine": {"install": {"image": image}}})
+    assert errors(config, Means(unfinished=True)) == []
+    assert errors(config, Means(live=True)) == ["installer_image"]
+
+
+def test_a_file_whose_folder_is_filled_in_later_may_be_under_var() -> None:
+    assert errors(strategic(file("create", "'/${FOLDER}/a'")), Means(unfinished=True)) == []
+
+
+def test_talosctl_is_not_asked_about_a_value_from_a_secret_store() -> None:
+    talosctl: Any = Rejecting
+    assert errors(strategic("machine: {ca: {crt: '<path:a#b>'}}"), Means(talosctl=talosctl, unfinished=True)) == []
+
+
+@pytest.mark.parametrize(("kind", "level"), [("TCPProbeConfig", "unknown"), ("TCPProbConfig", "error")])
+def test_an_older_talosctl_has_no_verdict_on_a_kind_of_a_newer_talos(kind: str, level: str) -> None:
+    talosctl: Any = Rejecting
+    machine = successor(config=strategic(document(kind, "name: a"), talos="v1.10"), means=Means(talosctl=talosctl))
+    assert levels(machine, "rejected_by_talosctl") == level

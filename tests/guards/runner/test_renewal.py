@@ -1,0 +1,207 @@
+"""A run writes an expiry only if the policy has a clock, and renews only a permit that it could still grant."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.core.gate.conditions.windows import until_revocation
+from guards.core.gate.machines.accounting import counted, is_open, unavailable, unpermitted
+from guards.core.history import PermitChanged
+from guards.core.verdict import Verdict
+from guards.kube.errors import Unreachable
+from tests.guards.runner.api_server import NAME
+from tests.guards.runner.test_gatekeeper import CP1, W2, WRITE, Step
+from tests.support.core.builders import NOON, after
+from tests.support.gate.polls import OLD, cases, make_poll, override, permit
+
+RARELY = Verdict(None, "waiting.", poll_within=timedelta(hours=1))
+
+
+def poll_at(step: Step, seconds: float, *, relist: bool = True, **changes) -> Verdict:
+    """Poll as the step's loop does, without listing all objects."""
+    step.seconds = seconds
+    if relist:
+        step.keeper.renewal.to_relist()
+    poll = step.poll(**{"whole": False} | changes)
+    poll = replace(poll, snapshot=replace(poll.snapshot, server_ahead=step.ahead))
+    return step.keeper.after_poll(step.keeper.with_workflow(poll), RARELY)
+
+
+def expiries(step: Step) -> list:
+    return [each.expires_at for each in step.unrevoked]
+
+
+@pytest.fixture
+def step() -> Step:
+    """Return a step that granted cp-1 a permit at noon."""
+    step = Step(cp=OLD)
+    assert poll_at(step, 0, whole=True).poll_within == timedelta(seconds=60)
+    assert expiries(step) == [after(85)]
+    return step
+
+
+def test_renewal_changes_only_the_expiry_and_logs_nothing(step: Step) -> None:
+    before = step.gate.stored["status"]
+    assert (poll_at(step, 30).poll_within, step.gate.stored["status"]) == (timedelta(seconds=30), before)
+    poll_at(step, 60)
+    renewed = [before["permits"][0] | {"expiresAt": "2026-01-01T12:02:25Z"}]
+    assert (step.gate.stored["status"], len(step.events)) == (before | {"permits": renewed}, 1)
+
+
+def test_expiry_counts_from_the_poll_and_not_from_the_write(step: Step) -> None:
+    step.seconds = 60
+    poll = step.poll()
+    step.seconds = 80
+    step.keeper.after_poll(poll, RARELY)
+    assert expiries(step) == [after(145)]
+
+
+def test_permit_that_expires_between_the_poll_and_the_write_is_not_renewed(step: Step) -> None:
+    step.seconds = 80
+    poll = step.poll()
+    step.seconds = 85
+    assert (step.keeper.after_poll(poll, RARELY).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+
+
+@pytest.mark.parametrize("ahead", [-3600, 3600])
+def test_expiry_is_on_the_api_servers_clock(ahead: int) -> None:
+    step = Step(cp=OLD)
+    step.ahead = timedelta(seconds=ahead)
+    assert (poll_at(step, 0, whole=True).poll_within, expiries(step)) == (timedelta(seconds=60), [after(ahead + 85)])
+
+
+def test_expiry_is_brought_forward_when_the_api_servers_clock_is_set_back(step: Step) -> None:
+    step.ahead = timedelta(seconds=-600)
+    poll_at(step, 10)
+    assert expiries(step) == [after(10 - 600 + 85)]
+
+
+def test_poll_with_cached_machine_sets_renews_nothing(step: Step) -> None:
+    assert (poll_at(step, 60, relist=False).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+    assert {kind.name for kind in step.keeper.renewal.to_relist()} == {"MachineSet", "MachineDeployment"}
+
+
+OBSTACLES = {
+    "workflow-stopped": lambda s: s.put("Workflow", "run", spec={"shutdown": "Stop"}),
+    "lease-written": lambda s: s.put("Lease", NAME),
+    "lease-taken": lambda s: s.put("Lease", NAME, spec={"holderIdentity": "other"}),
+}
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_run_that_may_not_grant_does_not_renew(step: Step, obstacle: str) -> None:
+    OBSTACLES[obstacle](step)
+    poll_at(step, 60)
+    assert expiries(step) == [after(85)]
+
+
+def test_renewal_does_not_wait_for_the_back_off_after_failed_requests(step: Step) -> None:
+    step.errors["probe"] = [Unreachable("down")] * 7
+    for seconds in (1, 2, 4, 8, 16, 32):
+        poll_at(step, seconds, whole=True)
+    step.errors[WRITE] = [Unreachable("down")]
+    assert (poll_at(step, 56).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+    poll_at(step, 61)
+    assert expiries(step) == [after(146)]
+
+
+def test_expired_permit_is_revoked_and_then_needs_a_whole_new_grant(step: Step) -> None:
+    assert (poll_at(step, 85, whole=True).relist, step.unrevoked) == (True, [])
+    assert (poll_at(step, 86).relist, step.unrevoked) == (True, [])
+    poll_at(step, 87, whole=True)
+    assert [(each.granted_at, each.expires_at) for each in step.gate.permits] == [(after(87), after(172))]
+    assert [each.granted for each in step.events if isinstance(each, PermitChanged)] == [True, False, True]
+
+
+@pytest.mark.parametrize(("left", "permits"), [(40, 1), (0.5, 0)])
+def test_permit_expires_no_later_than_its_window_allows(left: float, permits: int) -> None:
+    step = Step(
+        cp=OLD, windows="11:00 6h", memory={"replacement_times": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}}
+    )
+    poll = step.poll()
+    last = until_revocation(poll, poll.pools[0]).total_seconds()
+    assert not poll_at(step, last - left, whole=True).relist
+    assert expiries(step) == [after(int(last))] * permits
+    poll_at(step, last - left / 2, whole=True)
+    assert expiries(step) == [after(int(last))] * permits
+
+
+def test_spent_permit_is_not_renewed(step: Step) -> None:
+    poll_at(step, 60, whole=True, cp="old+leaving old old")
+    assert expiries(step) == [after(85)]
+
+
+def test_revoked_permit_is_not_renewed_along_with_an_equal_one(step: Step) -> None:
+    step.edit_gate(permits=(replace(*step.gate.permits, revoked_at=NOON), *step.gate.permits))
+    poll_at(step, 60)
+    assert [each.expires_at for each in step.gate.permits] == [after(85), after(145)]
+
+
+@pytest.mark.parametrize("whole", [True, False], ids=["first poll", "after waiting for the Lease"])
+def test_adopted_permit_of_an_earlier_release_gets_an_expiry(whole: bool) -> None:
+    step = Step(w=OLD, permits=[W2])
+    step.edit_gate(current_sets={"w": "w-new"})
+    poll_at(step, 0, whole=whole)
+    assert [(each.granted_at, each.expires_at) for each in step.unrevoked] == [(W2.granted_at, after(85))]
+    assert (step.gate.current_sets_expire_at, step.events) == (after(85), [])
+
+
+def test_pool_is_tied_to_its_spec_no_longer_than_its_permit_lasts() -> None:
+    step = Step(w=OLD)
+    poll_at(step, 0, whole=True)
+    poll_at(step, 65, whole=True)  # after the longest back-off
+    assert [step.gate.current_sets_expire_at] == expiries(step) == [after(150)]
+
+
+def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_stored() -> None:
+    step = Step(w=OLD)
+    poll_at(step, 0, whole=True)
+    assert (poll_at(step, 140, whole=True).relist, step.unrevoked) == (True, [])
+    poll_at(step, 141, whole=True)
+    assert step.unrevoked == [W2]
+
+
+CLOCKS = {
+    "none": (None, "earlier release"),
+    "slow": (timedelta(seconds=-6), "clock is wrong"),
+    "fast": (timedelta(seconds=6), "clock is wrong"),
+}
+
+
+@pytest.mark.parametrize(("error", "why"), **cases(CLOCKS))
+def test_without_a_working_clock_the_run_says_so_and_writes_no_expiry(error: timedelta | None, why: str) -> None:
+    step = Step(w=OLD)
+    step.clock_error = error
+    poll_at(step, 0, whole=True)
+    (finding,) = poll_at(step, 0, whole=True).findings
+    assert (finding.text.startswith("permits do not expire: "), why in finding.text) == (True, True)
+    assert (expiries(step), step.gate.current_sets_expire_at) == ([None], None)
+
+
+def test_no_permit_is_granted_while_a_policy_without_a_clock_keeps_an_expired_override_open() -> None:
+    step = Step(cp=OLD)
+    step.clock_error = None
+    entry = {"by": "alice", "reason": "repair", "expiresAt": "2026-01-01T11:00:00Z"}
+    step.put("RolloutPermit", NAME, status=step.gate.stored["status"] | {"overrides": {"MachineDeployment/w": entry}})
+    assert "until `gate close`" in poll_at(step, 0, whole=True).findings[-1].text
+    assert step.unrevoked == []
+
+
+def test_expired_permit_counts_as_usable_until_it_is_revoked() -> None:
+    poll = make_poll(cp=OLD, permits=[permit("cp-1", expires_at=after(-3600))])
+    assert (counted(poll), unavailable(poll, poll.pools[0])) == ((CP1,), 1)
+
+
+@pytest.mark.parametrize(("expired", "counts"), [(-60, True), (39, True), (40, False)])
+def test_override_counts_until_the_grace_period_after_its_expiry(expired: int, counts: bool) -> None:
+    overrides = [
+        override(*each, expires_at=after(-expired)) for each in (("Machine", "cp-1"), ("MachineDeployment", "w"))
+    ]
+    poll = make_poll(cp=OLD, w=OLD, overrides=overrides)
+    assert (bool(counted(poll)), is_open(poll.snapshot, poll.pools[1])) == (counts, counts)
+
+
+def test_expired_override_still_explains_the_removal_that_it_admitted() -> None:
+    poll = make_poll(cp="old+leaving old old", overrides=[override("Machine", "cp-1", expires_at=after(-600))])
+    assert unpermitted(poll.snapshot) == []

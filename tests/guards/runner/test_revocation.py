@@ -1,0 +1,124 @@
+"""Tests of which run may revoke all permits at the end of a step or a run, and of what happens if
+the revocation fails.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.core.replacements import Records
+from guards.kube.errors import Conflict, Forbidden, Unreachable
+from guards.kube.lease.annotations import OUTCOME
+from guards.runner.revocation import revoke, revoke_all, try_attention
+from tests.guards.runner.api_server import ATTENTION, NAME, ApiServer
+from tests.support.core.builders import NOON, after
+from tests.support.gate.polls import OLD, cases, permit
+
+WRITE = "update RolloutPermit"
+NOT_REVOKED = "; permits could not be revoked, so one more machine may go: "
+
+
+def with_a_permit(run="argo/run", **changes):
+    api = ApiServer(w=OLD, permits=[permit("w-old", 2)])
+    api.edit_gate(**{"run": run, "current_sets": {"w": "w-new"}} | changes)
+    return api
+
+
+def close(api):
+    return revoke_all(api, api, api.parameters, "done")
+
+
+def test_end_of_a_run_revokes_all_permits_and_clears_its_alert_to_the_operator():
+    api = with_a_permit(run="argo/earlier")
+    api.ahead = timedelta(seconds=7)
+    api.put("Lease", ATTENTION, spec={"renewTime": "2026-01-01T11:00:00.000000Z"})
+    assert close(api) == ""
+    gate = api.gate
+    assert [each.revoked_at for each in gate.permits] == [after(7)]
+    assert (gate.current_sets, gate.run, gate.message, api.attention) == ({}, "argo/run", "last result: done", None)
+
+
+OTHER = "argo/other/uid-other"
+REVOKED = (permit("w-old", 2, revoked=5),)
+NOTHING_OPEN = {"permits": REVOKED, "current_sets": {}}
+WRITERS = {
+    "holder": ("argo/run/uid-run", "argo/other", NOTHING_OPEN, True),
+    "own-permit-after-losing-the-lease": (OTHER, "argo/run", {"current_sets": {}}, True),
+    "own-current-sets-after-losing-the-lease": (OTHER, "argo/run", {"permits": REVOKED}, True),
+    "own-closed-gate-after-losing-the-lease": (OTHER, "argo/run", NOTHING_OPEN, False),
+    "permit-of-a-running-holder": (OTHER, "argo/other", {}, False),
+    "permit-of-a-dead-run": ("argo/dead/uid-dead", "argo/dead", {}, True),
+    "closed-gate-of-a-dead-run": ("argo/dead/uid-dead", "argo/dead", NOTHING_OPEN, False),
+    "lease-was-deleted": (None, "argo/dead", {}, False),
+}
+
+
+@pytest.mark.parametrize(("holder", "run", "gate", "writes"), **cases(WRITERS))
+def test_run_must_hold_the_lease_to_revoke_the_permits_of_another_live_run(holder, run, gate, writes):
+    api = with_a_permit(run, **gate)
+    api.start("other")
+    api.put("Lease", NAME, spec={"holderIdentity": holder})
+    if holder is None:
+        del api.objects["Lease", NAME]
+    assert close(api) == ""
+    assert (api.gate.message == "last result: done") is writes
+    assert api.seconds == (60 if writes and run == "argo/dead" else 0), "only an expired Lease is taken over"
+
+
+def test_run_reports_that_it_could_not_revoke_a_dead_runs_permits_if_the_lease_takeover_fails():
+    api = with_a_permit("argo/dead")
+    api.put("Lease", NAME, spec={"holderIdentity": "argo/dead/uid-dead"})
+    api.errors["update Lease"] = [Conflict("modified")] * 100
+    assert close(api) == f"{NOT_REVOKED}Lease {NAME} has just been taken or changed by another run"
+
+
+def test_a_missing_permit_object_needs_no_revocation():
+    api = with_a_permit()
+    del api.objects["RolloutPermit", NAME]
+    assert (close(api), api.requests) == ("", ["get RolloutPermit"])
+
+
+FAILURES = {
+    "conflict": ([Conflict("modified")], [0.1], ""),
+    "short-outage": ([Unreachable("down")] * 2, [5, 5], ""),
+    "long-outage": ([Unreachable("down")] * 100, [5] * 24, f"{NOT_REVOKED}down"),
+    "forbidden": ([Forbidden("no permission")], [], f"{NOT_REVOKED}no permission"),
+}
+
+
+@pytest.mark.parametrize(("errors", "waits", "suffix"), **cases(FAILURES))
+def test_failed_permit_revocation_is_retried_for_up_to_two_minutes(errors, waits, suffix):
+    api = with_a_permit()
+    api.errors[WRITE] = list(errors)
+    assert (close(api), api.waits) == (suffix, waits)
+    assert (api.gate.permits[0].revoked_at is None) is bool(suffix)
+
+
+def test_revoking_permits_fails_without_retry_when_the_lease_is_malformed():
+    api = with_a_permit("argo/dead")
+    api.put("Lease", NAME, spec={})
+    api.objects["Lease", NAME]["metadata"]["annotations"] = {OUTCOME: "{"}
+    assert close(api).startswith(NOT_REVOKED)
+    assert api.waits == []
+
+
+@pytest.mark.parametrize(("stored", "names"), [("unchanged", ["w-1"]), ("edited", []), ("never-written", [])])
+def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_are_unchanged(stored, names):
+    api = with_a_permit()
+    if stored == "never-written":
+        api.edit_gate(records=Records())
+    last = api.poll(w="old+deleting old old", permits=[])
+    if stored == "edited":
+        api.edit_gate(records=replace(api.gate.records, cluster_uid="another"))
+    assert revoke(api, api, api.parameters, "waiting", last) == ""
+    assert [each.name for each in api.gate.records.replacements if each.departed_at] == names
+    assert (api.gate.message, "get attention" in api.requests) == ("waiting", False)
+
+
+@pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])
+def test_write_to_the_needs_attention_lease_is_retried_after_an_outage_but_not_if_it_is_forbidden(error, settled):
+    api = ApiServer()
+    api.errors["get attention"] = [error] if error else []
+    assert try_attention(api, api.parameters, NOON) is settled
+    assert api.attention == (None if error else "2026-01-01T12:00:00.000000Z")

@@ -1,0 +1,121 @@
+"""Which Longhorn volumes hold which machine, and that the printed commands end the hold."""
+
+import pytest
+
+from guards.shared.storage import Disks
+from guards.storage.longhorn.reading import SETTING
+from tests.guards.storage.longhorn.world import EARLIER, FAST, World
+
+
+def held(world: World) -> list[str]:
+    return [f"{each.node} {each.name}" for each in world.copies().last]
+
+
+def text(world: World) -> str:
+    return world.copies().last[0].text
+
+
+def test_covers_the_claims_that_exist() -> None:
+    world = World()
+    world.volume("data", "w1", "w2")
+    world.volume("released", "w1")
+    world.volumes["released"]["status"]["kubernetesStatus"]["lastPVCRefAt"] = EARLIER
+    assert world.copies().covered == {"app/data"}
+    assert held(world) == ["w1 released"]
+
+
+@pytest.mark.parametrize("state", ["attached", "detached"])
+@pytest.mark.parametrize("locality", ["disabled", "strict-local"])
+def test_single_replica_holds_only_its_machine_until_there_is_a_second(state: str, locality: str) -> None:
+    world = World()
+    world.volume("data", "w1", state=state, dataLocality=locality)
+    assert held(world) == ["w1 app/data"]
+    assert ("stop its workload" in text(world)) == ((state, locality) == ("attached", "strict-local"))
+
+    world.type(text(world))
+
+    spec = world.volumes["data"]["spec"]
+    assert (spec["numberOfReplicas"], spec["dataLocality"] != "strict-local") == (2, True)
+    assert held(world) == ["w1 app/data"]
+    world.replica("data", "w2")
+    assert held(world) == []
+
+
+def test_replicas_on_one_node_are_one_copy() -> None:
+    world = World()
+    world.add_disk("w1", FAST)
+    world.volume("data", "w1", numberOfReplicas=2, replicaSoftAntiAffinity="enabled")
+    world.replica("data", "w1", FAST, name="second")
+    assert held(world) == ["w1 app/data"]
+    world.type(text(world))
+    assert world.volumes["data"]["spec"] == {"numberOfReplicas": 3, "replicaSoftAntiAffinity": "disabled"}
+
+
+def test_replica_on_a_wiped_disk_is_no_copy_and_does_not_hold_its_own_machine() -> None:
+    world = World()
+    world.volume("data", "w1", "w2")
+    world.replace()
+    assert held(world) == ["w2 app/data"]
+    assert "wait for the rebuild" in text(world)
+
+
+def test_node_that_is_down_is_held_for_its_last_replica() -> None:
+    world = World()
+    world.volume("data", "w1")
+    world.replicas["data-w1"]["spec"] |= {"healthyAt": "", "failedAt": EARLIER}
+    world.volumes["data"]["status"] |= {"state": "detached", "robustness": "faulted"}
+    world.remove("w1")
+    assert held(world) == ["w1 app/data"]
+    assert "salvage" in text(world)
+
+
+@pytest.mark.parametrize(
+    ("setting", "own", "holds"),
+    [(None, "", True), ("false", "ignored", True), ("true", "disabled", True), ("true", "ignored", False)],
+)
+def test_detached_volume_holds_its_machines_unless_it_is_rebuilt(setting: str | None, own: str, holds: bool) -> None:
+    world = World()
+    world.volume("idle", "w1", "w2", state="detached", offlineRebuilding=own)
+    if setting:
+        world.add(SETTING, "offline-replica-rebuilding", value=setting)
+    assert held(world) == (["w1 app/idle", "w2 app/idle"] if holds else [])
+    if holds:
+        world.type(text(world))
+        assert held(world) == []
+
+
+def test_detached_volume_holds_its_other_machines_until_the_rebuild_is_done() -> None:
+    world = World()
+    world.volume("idle", "w1", "w2", "w3", state="detached", offlineRebuilding="enabled")
+    record = world.replace()
+    assert held(world) == ["w2 app/idle", "w3 app/idle"]
+    world.discard(record)
+    assert "lacks a replica" in text(world)
+    world.replica("idle", "w1")
+    assert held(world) == []
+
+
+def test_volumes_without_data_hold_nothing() -> None:
+    world = World()
+    world.volume("blank", "w1", state="detached")
+    world.replicas["blank-w1"]["spec"]["healthyAt"] = ""
+    world.volume("leaving", "w1")
+    world.volumes["leaving"]["metadata"]["deletionTimestamp"] = EARLIER
+    assert held(world) == []
+
+
+def test_erasure_coded_volume_holds_every_machine_with_a_disk() -> None:
+    world = World()
+    world.nodes["w3"]["spec"]["disks"] = {}
+    world.volume("shards", dataLayout={"type": "sharded"})
+    assert held(world) == ["w1 app/shards", "w2 app/shards"]
+
+
+def test_kept_disks_hold_only_a_drain_that_longhorn_would_block() -> None:
+    world = World(Disks.KEPT)
+    world.add(SETTING, "node-drain-policy", value="block-if-contains-last-replica")
+    world.volume("idle", "w1", "w2", state="detached")
+    world.volume("solo", "w1")
+    assert held(world) == ["w1 app/solo"]
+    world.type(text(world).rpartition("; or ")[2])
+    assert held(world) == []

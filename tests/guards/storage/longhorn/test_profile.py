@@ -1,0 +1,79 @@
+"""Longhorn's checks and permissions."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from guards.checks.expression import Expression
+from guards.kube.ports import Object
+from guards.shared.check_specs import ObjectCheck
+from guards.shared.storage import Disks
+from guards.storage.profile import profile_of
+from tests.guards.storage.longhorn.world import FAST, NAMESPACE, World, disk, ready
+
+
+def source(name: str) -> ObjectCheck:
+    (found,) = (each.source for each in profile_of(World().entry).checks if each.name == name)
+    assert isinstance(found, ObjectCheck)
+    return found
+
+
+def passes(name: str, item: Object) -> bool:
+    return Expression(source(name).expression).objection(item, datetime(2026, 1, 1, tzinfo=UTC)) is None
+
+
+@pytest.mark.parametrize(
+    ("state", "robustness", "expected"),
+    [
+        ("attached", "healthy", True),
+        ("detached", "unknown", True),
+        ("attached", "degraded", False),
+        ("attached", "unknown", False),
+        ("attaching", "unknown", False),
+        ("detached", "faulted", False),
+    ],
+)
+def test_volumes(state: str, robustness: str, expected: bool) -> None:
+    assert passes("volumes", {"status": {"state": state, "robustness": robustness}}) is expected
+
+
+def test_checks_that_a_dead_machine_fails_let_it_be_repaired() -> None:
+    assert [each.skip_for_repair for each in profile_of(World().entry).checks] == [True] * 3
+
+
+def test_only_volumes_may_be_absent() -> None:
+    assert [name for name in ("volumes", "disks", "managers") if source(name).allow_empty] == ["volumes"]
+
+
+@pytest.mark.parametrize("successor", ["w1", "w9"])
+def test_disks_fail_from_the_replacement_until_the_step_is_done(successor: str) -> None:
+    world = World()
+    record = world.replace(successor)
+    assert not passes("disks", world.nodes["w1"])
+    world.discard(record)
+    assert [passes("disks", each) for each in world.nodes.values()] == [True] * 3
+
+
+def test_disk_without_a_status_fails() -> None:
+    node = World().nodes["w1"]
+    node["spec"]["disks"]["new"] = disk(FAST)
+    assert not passes("disks", node)
+
+
+@pytest.mark.parametrize("spec", [{}, {"disks": {}}])
+@pytest.mark.parametrize(("reason", "expected"), [("", True), ("KubernetesNodeGone", True), ("ManagerPodDown", False)])
+def test_node_without_disks(spec: Object, reason: str, expected: bool) -> None:
+    assert passes("disks", {"spec": spec, "status": {"conditions": ready(reason), "diskStatus": None}}) is expected
+
+
+@pytest.mark.parametrize(("up", "desired", "expected"), [(3, 3, True), (2, 3, False), (0, 0, False)])
+def test_managers(up: int, desired: int, expected: bool) -> None:
+    assert passes("managers", {"status": {"numberReady": up, "desiredNumberScheduled": desired}}) is expected
+
+
+def test_only_wiped_disks_need_an_account_that_changes_anything() -> None:
+    wiped, kept = (profile_of(World(disks).entry) for disks in (Disks.WIPED, Disks.KEPT))
+    assert {verb for grant in (*wiped.reads, *kept.reads) for verb in grant.verbs} == {"get", "list"}
+    assert {(grant.group, grant.namespace) for grant in wiped.changes} == {("longhorn.io", NAMESPACE)}
+    assert (kept.changes, [step.changes for step in kept.steps.values()]) == ((), [False, False])
+    assert wiped.waivers == (f"disruption-budget/{NAMESPACE}/instance-manager-*",)

@@ -1,0 +1,102 @@
+"""Rook's objects and Ceph's answers in memory, shaped like those of Ceph 18. Changes are recorded, not applied."""
+
+import json
+from collections.abc import Callable, Sequence
+from types import SimpleNamespace
+from typing import Any
+
+from guards.kube.access import Kind
+from guards.kube.errors import NotFound
+from guards.kube.ports import Object
+from guards.shared.storage import Disks, Entry, StorageKind
+from guards.storage.rook.pod_exec import Finished
+from guards.storage.steps import Action, Call
+from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
+
+RECORD = {"fsid": "fsid", "osds": ["uuid-0"], "hosts": ["a-lab"]}
+
+
+def osd(number: int, up: bool = True, **fields: object) -> Object:
+    return {"osd": number, "uuid": f"uuid-{number}", "up": int(up), "in": 1, "up_from": 5, "state": []} | fields
+
+
+def pod(app: str, node: str, *labels: str) -> Object:
+    head = {"name": app, "namespace": NAMESPACE, "labels": {"app": app} | dict.fromkeys(labels, "true")}
+    status = {"conditions": [{"type": "Ready", "status": "True"}]}
+    return {"metadata": head, "spec": {"nodeName": node, "containers": [{"name": "main"}]}, "status": status}
+
+
+class Scripted:
+    """Three hosts with an OSD each. That of Node `a`, osd.0, is down."""
+
+    def __init__(self) -> None:
+        self.osds = [osd(0, up=False), osd(1), osd(2)]
+        self.pool = {"pool": 1, "pool_name": "data", "min_size": 2, "pg_num": 1}
+        self.group = {
+            "pgid": "1.0",
+            "state": "active+undersized+degraded",
+            "acting": [1, 2],
+            "avail_no_missing": ["1", "2"],
+            "stat_sum": {"num_objects_unfound": 0},
+        }
+        self.answers: dict[str, Any] = {
+            "osd dump": {"fsid": "fsid", "osds": self.osds, "pools": [self.pool], "crush_node_flags": {}},
+            "mgr stat": {"available": True},
+            "tell osd.* flush_pg_stats": "\nosd.1: 11\n\nosd.2: 12\n",
+            "tell osd.0 version": "",
+            "pg dump osds": {"osd_stats": [{"osd": 1, "seq": 11}, {"osd": 2, "seq": 12}]},
+            "pg ls": {"pg_ready": True, "pg_stats": [self.group]},
+            "crash ls-new": [],
+            "osd tree": {"nodes": [{"name": name, "type": "host", "children": []} for name in ("a-lab", "spare")]},
+            "config-key dump capi-rollout/noout/": {},
+            "health detail": {"checks": {}},
+        }
+        self.objects: dict[str, list[Object]] = {
+            "Deployment": [osd_deployment(n, f"uuid-{n}", f"{node}.lab") for n, node in enumerate("abc")],
+            "Node": [{"metadata": {"name": "a", "labels": {"kubernetes.io/hostname": "a.lab"}}}],
+            "Pod": [pod("rook-ceph-tools", "b")],
+            "CephCluster": [{"metadata": {}, "status": {"ceph": {"fsid": "fsid"}}}],
+        }
+        self.changes: list[str] = []
+        self.seconds = 0
+        self.deadlines: dict[str, int] = {}
+        self.connection = SimpleNamespace(endpoint=None)
+
+    def call(self, disks: Disks = Disks.WIPED, node: str = "a") -> Call:
+        return Call(
+            Entry(StorageKind.ROOK, disks, NAMESPACE), {"node": node}, self, lambda: self, lambda _: None, print
+        )
+
+    def applied(self, actions: Sequence[Action]) -> list[str]:
+        assert self.changes == [], "deciding changed something"
+        for each in actions:
+            each.apply()
+        return self.changes
+
+    def execute(self, _endpoint: object, _container: object, command: Sequence[str], _seconds: float) -> Finished:
+        if command[0] == "date":
+            return Finished(0, f"{self.seconds}\n", "")
+        words = " ".join(command[command.index("--format=json") + 1 :])
+        self.deadlines[words] = int(command[command.index("ceph") - 1])
+        if words not in self.answers:
+            self.changes.append(words)
+        answer = self.answers.get(words, "")
+        return Finished(0, answer if isinstance(answer, str) else json.dumps(answer), "")
+
+    def get(self, kind: Kind, _namespace: str, name: str) -> Object:
+        for each in self.objects[kind.name]:
+            if each["metadata"]["name"] == name:
+                return each
+        raise NotFound(name)
+
+    def delete(self, _kind: Kind, _namespace: str, name: str, uid: str, version: str) -> None:
+        self.changes.append(f"delete {name} {uid} {version}")
+
+    def list(self, kind: Kind, _namespace: str, selector: str, read: Callable[[Object], Any]) -> Any:
+        def selected(labels: dict[str, str]) -> bool:
+            pairs = {f"{key}={value}" for key, value in labels.items()}
+            terms = filter(None, selector.split(","))
+            return all(term[1:] not in labels if term[0] == "!" else term in pairs for term in terms)
+
+        found = [each for each in self.objects.get(kind.name, ()) if selected(each["metadata"].get("labels", {}))]
+        return [read(each | {"metadata": {"uid": "u", "resourceVersion": "7"} | each["metadata"]}) for each in found]

@@ -1,0 +1,61 @@
+"""Rook's checks and rights."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from guards.checks.expression import Expression
+from guards.kube.ports import Object
+from guards.shared.preconditions import is_waived, valid_waiver
+from guards.shared.storage import Disks, Entry, StorageKind
+from guards.storage.rook.profile import HEALTHY, RECOVERED, profile
+from tests.guards.storage.rook.samples import reported
+
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+def cluster(health: str, *codes: str, age: int = 0) -> Object:
+    checks = {code: {"severity": "HEALTH_WARN", "summary": {"message": ""}} for code in codes}
+    status = {"fsid": "fsid", "health": {"status": health, "checks": checks}}
+    return {"status": reported(status, NOW - timedelta(seconds=age))}
+
+
+@pytest.mark.parametrize(
+    ("item", "passes"),
+    [
+        (cluster("HEALTH_OK", age=119), True),
+        (cluster("HEALTH_OK", "OSD_FLAGS"), True),
+        (cluster("HEALTH_WARN", "OSD_FLAGS"), False),
+        (cluster("HEALTH_OK", age=120), False),
+        *(
+            (cluster("HEALTH_OK", muted), False)
+            for muted in ("PG_DEGRADED", "MGR_DOWN", "OSD_DOWN", "OBJECT_MISPLACED")
+        ),
+        ({"status": {}}, False),
+    ],
+)
+def test_health_must_be_good_and_recent_and_a_mute_hides_no_missing_copy(item: Object, passes: bool) -> None:
+    assert (Expression(HEALTHY).objection(item, NOW) is None) is passes
+
+
+@pytest.mark.parametrize(
+    ("name", "pods", "passes"),
+    [("rook-ceph-osd", 3, True), ("rook-ceph-osd-host-b", 1, False), ("rook-ceph-osd-host-gone", 0, True)],
+)
+def test_rooks_blocking_budgets_hold_the_rollout_but_are_waived_as_preconditions(
+    name: str, pods: int, passes: bool
+) -> None:
+    budget = {"metadata": {"name": name}, "status": {"expectedPods": pods}}
+    assert (Expression(RECOVERED).objection(budget, NOW) is None) is passes
+    waivers = map(valid_waiver, profile(Entry(StorageKind.ROOK, Disks.KEPT, "ceph")).waivers)
+    assert is_waived(waivers, "disruption-budget", f"ceph/{name}") is (name != "rook-ceph-osd")
+
+
+@pytest.mark.parametrize(("disks", "deletes"), [(Disks.WIPED, True), (Disks.KEPT, False)])
+def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(disks: Disks, deletes: bool) -> None:
+    found = profile(Entry(StorageKind.ROOK, disks, "ceph"))
+    assert {verb for each in found.reads for verb in each.verbs} == {"get", "list"}
+    assert not any("/" in resource for each in found.reads for resource in each.resources)
+    assert {each.namespace for each in found.changes} == {"ceph"}
+    assert [each.resources for each in found.changes if each.amounts_to_admin] == [("pods/exec",)]
+    assert any("delete" in each.verbs for each in found.changes) is deletes

@@ -1,0 +1,210 @@
+"""The storage step and the checks on real Ceph, through a real API server. Rook's operator does not run."""
+
+import json
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from ci.ceph.cluster import ROOT
+from guards.kube.errors import Forbidden
+from guards.shared.hooks import Phase
+from guards.shared.storage import Disks
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.rook.copies import copies
+from guards.storage.rook.pod_exec import Container, execute
+from guards.storage.steps import Refused
+from guards.storage.volumes import NODE
+from tests.cluster.management import wait_for
+from tests.guards.storage.rook.lab import Lab, healthy_lab, host
+from tests.guards.storage.rook.samples import NAMESPACE
+
+pytestmark = pytest.mark.cluster("tools")
+
+
+@pytest.fixture(autouse=True)
+def _ceph_is_unpacked(must_have: Callable[[str], None]) -> None:
+    if not ROOT.is_dir():
+        must_have(f"no Ceph in {ROOT}")
+
+
+def uuids(lab: Lab, node: str) -> set[str]:
+    return {each.uuid for each in lab.deployments(node)}
+
+
+def flagged(lab: Lab) -> set[str]:
+    return {uuid for uuid, each in lab.osds().items() if "noout" in each["state"]}
+
+
+def assert_nothing_is_left(lab: Lab, node: str, numbers: list[int]) -> None:
+    assert lab.deployments(node) == []
+    assert not {each["name"] for each in lab.ceph("osd tree")["nodes"]} & {host(node), *(f"osd.{n}" for n in numbers)}
+    assert not {each["entity"] for each in lab.ceph("auth ls")["auth_dump"]} & {f"osd.{n}" for n in numbers}
+    assert lab.ceph("osd dump")["crush_node_flags"] == {}
+
+
+def test_nothing_is_purged_without_a_manager_nor_when_it_returns(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED) as lab, ThreadPoolExecutor() as threads:
+        prepared, everything, numbers = lab.before("a"), lab.osds().keys(), lab.numbers("a")
+        lab.ceph.signal("mgr.a")
+        lab.replace("a", "a", wipe=True)
+        # This is the command that waits for a manager, and would run when one returns.
+        blocked = threads.submit(lab.toolbox().run, "osd", "purge", f"osd.{numbers[0]}", "--force")
+
+        assert not lab.after("a", "a", prepared, attempts=2).ok  # for 30 s the manager still counts as active
+        wait_for("Ceph to miss its manager", lambda: not lab.ceph("mgr stat")["available"])
+        assert "no manager is active" in lab.after("a", "a", prepared, attempts=2).text
+        assert lab.states() == {"active+clean"}, "Ceph repeats the old states"
+        assert not lab.passes()
+        with pytest.raises(Refused, match="did not finish in time"):
+            blocked.result()
+
+        lab.ceph.start("mgr.a")
+        wait_for("the new manager's statistics", lambda: any("undersized" in each for each in lab.states()))
+        assert lab.osds().keys() == everything
+
+        assert lab.after("a", "a", prepared).ok
+        assert_nothing_is_left(lab, "a", numbers)
+
+
+@pytest.mark.deep
+def test_three_hosts_are_wiped_in_turn_without_losing_an_object(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED, "aabc") as lab, lab.writing():
+        original, freed = lab.osds().keys(), set()
+        for node, successor in ("aa", "bd", "cc"):
+            prepared, numbers = lab.before(node), lab.numbers(node)
+            assert set(json.loads(prepared)["record"]["osds"]) == uuids(lab, node)
+            lab.replace(node, successor, wipe=True)
+            assert lab.after(node, successor, prepared).ok
+            assert_nothing_is_left(lab, node, numbers)
+            assert not lab.passes()
+
+            lab.ceph("osd set norecover")
+            lab.ceph("health mute OSDMAP_FLAGS --sticky")
+            lab.provision(successor)
+            wait_for("a group that waits for recovery", lambda: any("recover" in each for each in lab.states()))
+            assert not lab.passes()
+            lab.ceph("osd unset norecover")
+            lab.settle()
+
+            freed.update(numbers)
+            assert lab.numbers(successor)[0] in freed, "a number is reused"
+            present = lab.osds().keys()
+            assert lab.after(node, successor, prepared).ok
+            assert (lab.osds().keys(), len(lab.deployments(successor))) == (present, 1)
+        assert not original & lab.osds().keys()
+
+
+@pytest.mark.deep
+def test_three_hosts_keep_their_disks_in_turn_and_only_our_noout_is_ignored(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.KEPT, "aabc") as lab, lab.writing():
+        original = lab.osds().keys()
+        for node in "abc":
+            prepared = lab.before(node)
+            assert flagged(lab) == uuids(lab, node)
+            assert lab.passes()
+            lab.replace(node, node, wipe=False)
+            wait_for("the check to fail", lambda: not lab.passes())
+            lab.start(node)
+            assert lab.after(node, node, prepared).ok
+            assert flagged(lab) == set()
+            lab.ceph(f"osd unset-group noout {host(node)}")  # Rook's own
+            lab.settle()
+        assert lab.osds().keys() == original
+        assert lab.ceph("config-key dump capi-rollout") == {}
+
+
+@pytest.mark.deep
+def test_noout_is_cleared_on_abandonment_and_timeout_but_never_a_persons(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.KEPT, "aabc") as lab:
+        lab.before("b")
+        for flag in ("set noout", f"set-group noout osd.{lab.numbers('c')[0]}"):
+            assert lab.passes()
+            lab.ceph(f"osd {flag}")
+            wait_for("the check to fail", lambda: not lab.passes(), 30)
+            lab.ceph("osd unset noout")
+        assert lab.step(Phase.AFTER_ROLLOUT).ok
+        assert flagged(lab) == uuids(lab, "c")
+
+        prepared = lab.before("c")
+        assert not lab.passes()
+        assert lab.after("c", "c", prepared).ok
+        assert flagged(lab) == uuids(lab, "c")
+
+        prepared, everything = lab.before("a"), lab.osds().keys()
+        assert flagged(lab) == uuids(lab, "a") | uuids(lab, "c")
+        assert not lab.passes()
+        lab.replace("a", "a", wipe=True)
+        refused = lab.after("a", "a", prepared, attempts=3)
+        assert not refused.ok
+        assert "has not returned" in refused.text
+        assert "purge-osd" in refused.text
+        assert (flagged(lab), lab.osds().keys()) == (uuids(lab, "c"), everything)
+
+
+@pytest.mark.deep
+def test_nothing_is_purged_while_a_second_osd_hangs_or_is_down(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED) as lab, lab.writing():
+        lab.ceph("osd pool set data min_size 1")  # so that the groups stay active
+        lab.ceph("osd pool set .mgr min_size 1")
+        prepared, everything, (second,) = lab.before("a"), lab.osds().keys(), lab.numbers("b")
+        lab.replace("a", "a", wipe=True)
+        wait_for("peering", lambda: all(each.startswith("active+undersized") for each in lab.states()))
+
+        lab.ceph.signal(f"osd.{second}", "STOP")
+        assert sum(each["up"] for each in lab.osds().values()) == 2, "Ceph has not noticed"
+        assert not lab.after("a", "a", prepared, attempts=2).ok
+        lab.stop("b")
+        wait_for("peering", lambda: {len(each["acting"]) for each in lab.ceph("pg ls")["pg_stats"]} == {1})
+        assert f"osd.{second} of another machine is down" in lab.after("a", "a", prepared, attempts=2).text
+        assert lab.osds().keys() == everything
+
+        lab.start("b")
+        assert lab.after("a", "a", prepared).ok
+        lab.provision("a")
+        lab.settle()
+
+
+@pytest.mark.deep
+def test_vanished_host_leaves_no_noout_and_no_crash_report(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED) as lab:
+        prepared, numbers = lab.before("a"), lab.numbers("a")
+        now = f"{lab.admin.now():%FT%T.%fZ}"
+        crash = {"crash_id": f"{now}_1", "timestamp": now, "entity_name": f"osd.{numbers[0]}", "backtrace": []}
+        (tmp_path / "ceph/crash.json").write_text(json.dumps(crash))
+        lab.ceph("crash post -i /var/lib/ceph/crash.json")
+        wait_for("the crash's warning", lambda: "RECENT_CRASH" in lab.ceph("health")["checks"])
+        lab.replace("a", "d", wipe=True)
+        lab.provision("d")  # Rook does that by itself for a new name
+
+        assert lab.after("a", "d", prepared).ok
+        assert_nothing_is_left(lab, "a", numbers)
+        lab.settle()
+
+
+@pytest.mark.deep
+def test_last_copies_and_running_osds_are_refused_and_the_reader_changes_nothing(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED) as lab:
+        prepared = lab.before("a")
+        lab.join("d")
+        head = lab.admin.get(NODE, "", "a")["metadata"]
+        lab.admin.delete(NODE, "", "a", head["uid"], head["resourceVersion"])
+        assert "its disk survived" in lab.after("a", "d", prepared, attempts=2).text
+
+        lab.ceph("osd pool set data size 1 --yes-i-really-mean-it")
+        lab.ceph("health mute POOL_NO_REDUNDANCY --sticky")
+        lab.settle()
+        refused = lab.step(Phase.BEFORE_MACHINE, 3, machine="machine-b", node="b")
+        assert not refused.ok
+        assert "of pool data has 0 complete copies on other OSDs" in refused.text
+        lab.stop("a")
+        wait_for("stale groups", lambda: any("stale" in each for each in lab.states()))
+        assert "of pool data is " in lab.after("a", "d", prepared, attempts=3).text
+        assert len(lab.osds()) == 3
+
+        with lab.client(KUBECONFIGS) as reader:
+            assert copies(lab.entry, reader).last == ()
+            assert not reader.allowed("delete", "apps", "deployments", NAMESPACE)
+            with pytest.raises(Forbidden):
+                execute(reader.connection.endpoint, Container(NAMESPACE, "rook-ceph-tools-1", "a"), ["date"], 10)

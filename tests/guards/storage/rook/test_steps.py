@@ -1,0 +1,218 @@
+"""What Rook's steps decide on each of Ceph's answers. `test_real_ceph.py` shows that Ceph gives such answers."""
+
+from collections.abc import Callable
+from functools import partial
+
+import pytest
+
+from guards.shared.storage import Disks
+from guards.storage.rook import steps, toolbox
+from guards.storage.steps import FRESH, Refused
+from tests.guards.storage.rook.samples import osd_deployment
+from tests.guards.storage.rook.scripted import RECORD, Scripted, osd
+
+PURGE = "osd purge-actual osd.0 --yes-i-really-mean-it"
+DELETE = "delete rook-ceph-osd-0 u 7"
+MARKS = "config-key dump capi-rollout/noout/"
+Change = Callable[[Scripted], object]
+
+
+@pytest.fixture
+def ceph(monkeypatch: pytest.MonkeyPatch) -> Scripted:
+    scripted = Scripted()
+    monkeypatch.setattr(toolbox, "execute", scripted.execute)
+    monkeypatch.setattr(toolbox, "Toolbox", partial(toolbox.Toolbox, monotonic=lambda: scripted.seconds))
+    return scripted
+
+
+def answer(command: str, value: object) -> Change:
+    return lambda ceph: ceph.answers.update({command: value})
+
+
+def group(**fields: object) -> Change:
+    return lambda ceph: ceph.group.update(fields)
+
+
+def warn(ceph: Scripted, *names: str, muted: bool = False) -> None:
+    details = [{"message": f"{name} has flags noout"} for name in names]
+    ceph.answers["health detail"] = {"checks": {"OSD_FLAGS": {"detail": details, "muted": muted}}}
+
+
+def test_osds_are_found_by_the_hostname_label_and_portable_ones_are_left_out(ceph: Scripted) -> None:
+    ceph.objects["Deployment"] += [osd_deployment(3, "portable", "", "set-0"), osd_deployment(4, "namesake", "a")]
+    assert steps.record(ceph.call()) == RECORD
+
+
+@pytest.mark.parametrize(("node", "record"), [("a.lab", RECORD), ("other", {}), ("", {})])
+def test_osds_of_a_deleted_node_are_found_by_its_name(ceph: Scripted, node: str, record: object) -> None:
+    assert steps.record(ceph.call(node=node)) == record
+
+
+@pytest.mark.parametrize(
+    "objects",
+    [{"CephCluster": []}, {"CephCluster": [{"metadata": {}}]}, {"Deployment": [osd_deployment(0, "", "a.lab")]}],
+)
+def test_osds_without_an_identity_are_refused(ceph: Scripted, objects: dict[str, list]) -> None:
+    ceph.objects |= objects
+    with pytest.raises(Refused, match="cannot be identified"):
+        steps.record(ceph.call())
+
+
+DOUBTS: list[tuple[Change, str]] = [
+    (answer("mgr stat", {"available": False}), "no manager is active"),
+    (lambda ceph: ceph.osds.append(osd(3, up=False)), "osd.3 of another machine is down"),
+    (answer("tell osd.* flush_pg_stats", "osd.1: 11\n"), "osd.2 of another machine does not answer"),
+    (answer("tell osd.* flush_pg_stats", "osd.1: 11\nosd.2: 13\n"), "has not received the current statistics"),
+    (answer("pg dump osds", {"pg_ready": False}), "has not received the current statistics"),
+    (lambda ceph: ceph.answers["pg ls"].update(pg_ready=False), "knows 0 of the 1 placement groups"),
+    (lambda ceph: ceph.pool.update(pg_num=2), "knows 1 of the 2 placement groups"),
+    *((group(state=each), "1.0 of pool data is ") for each in ("unknown", "down", "peering", "undersized+peered")),
+    *(
+        (group(state=f"active+{each}"), "1.0 of pool data is ")
+        for each in ("stale", "laggy", "inconsistent", "recovery_unfound", "backfill_unfound")
+    ),
+    (group(stat_sum={"num_objects_unfound": 1}), "has unfound objects"),
+    (group(avail_no_missing=["1"]), "has 1 complete copies on other OSDs, and needs 2"),
+    (group(state="active+clean", acting=[0, 1]), "has 1 complete copies"),
+    (group(state="active+clean", acting=[0]), "has 0 complete copies"),
+    (group(avail_no_missing=["0(0)", "2(1)"]), "has 1 complete copies"),
+    (group(avail_no_missing=["1(0)", "2(0)"]), "has 1 complete copies"),
+    (lambda ceph: ceph.answers["osd dump"].update(fsid="other"), "reaches Ceph cluster other"),
+    (lambda ceph: ceph.objects["Pod"][0].update(status={}), "no toolbox pod"),
+]
+
+
+@pytest.mark.parametrize("decide", [steps.prepare, steps.discard])
+@pytest.mark.parametrize(("change", "cause"), DOUBTS)
+def test_doubt_refuses_both_the_wipe_and_the_purge(
+    ceph: Scripted, decide: Callable, change: Change, cause: str
+) -> None:
+    decide(ceph.call(), RECORD)
+    change(ceph)
+    with pytest.raises(Refused, match=cause):
+        decide(ceph.call(), RECORD)
+    assert ceph.changes == []
+
+
+@pytest.mark.parametrize("fields", [{"in": 0}, {"up_from": 0}])
+def test_down_osd_without_data_does_not_hold_the_purge(ceph: Scripted, fields: dict[str, int]) -> None:
+    ceph.osds.append(osd(3, up=False, **fields))
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == [PURGE]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda ceph: ceph.osds[0].update(up=1),
+        lambda ceph: ceph.objects["Deployment"][0].update(status={"readyReplicas": 1}),
+    ],
+)
+def test_running_osd_is_not_purged(ceph: Scripted, change: Change) -> None:
+    change(ceph)
+    with pytest.raises(Refused, match="its disk survived"):
+        steps.discard(ceph.call(), RECORD)
+
+
+def test_different_shards_count_as_copies(ceph: Scripted) -> None:
+    ceph.group["avail_no_missing"] = ["1(0)", "2(1)"]
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == [PURGE]
+
+
+def test_only_the_purged_osds_crashes_are_archived(ceph: Scripted) -> None:
+    ceph.answers["crash ls-new"] = [{"crash_id": f"of-{n}", "entity_name": f"osd.{n}"} for n in (0, 1)]
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["crash archive of-0", PURGE]
+
+
+@pytest.mark.parametrize(("number", "fields"), [(0, {"uuid": "reused", "up_from": 0}), (1, {"up": 0})])
+def test_purge_is_dropped_if_the_osds_change_after_the_decision(ceph: Scripted, number: int, fields: dict) -> None:
+    actions = steps.discard(ceph.call(), RECORD)
+    ceph.osds[number].update(fields)
+    with pytest.raises(Refused, match="changed just now"):
+        ceph.applied(actions)
+    assert ceph.changes == []
+
+
+def test_purge_cannot_take_effect_after_its_evidence_is_stale(ceph: Scripted) -> None:
+    actions = steps.discard(ceph.call(), RECORD)
+    ceph.seconds = FRESH - 1
+    assert ceph.applied(actions) == [PURGE]
+    assert ceph.deadlines[PURGE] == FRESH
+
+
+def test_osd_on_a_claim_is_left_to_a_person(ceph: Scripted) -> None:
+    ceph.objects["Deployment"].append(osd_deployment(3, "uuid-3", "a.lab", "set-0"))
+    ceph.osds.append(osd(3, up=False))
+    record = steps.record(ceph.call())
+    assert ceph.applied(steps.discard(ceph.call(), record)) == [PURGE]
+    del ceph.osds[0]
+    with pytest.raises(Refused, match="rook purge-osd 3 --force"):
+        steps.discard(ceph.call(), record)
+
+
+def test_host_goes_before_the_deployment_whose_deletion_prompts_the_operator(ceph: Scripted) -> None:
+    del ceph.osds[0]
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["osd crush rm a-lab", DELETE]
+
+
+def test_vanished_host_with_an_unrecorded_osd_only_loses_its_noout(ceph: Scripted) -> None:
+    del ceph.osds[0]
+    ceph.answers["osd tree"]["nodes"][0]["children"] = [9]
+    ceph.answers["osd dump"]["crush_node_flags"] = {"a-lab": ["noout"], "spare": ["noout"]}
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["osd unset-group noout a-lab", DELETE]
+
+
+def test_new_osd_with_the_old_number_and_host_is_left_alone(ceph: Scripted) -> None:
+    ceph.osds[0]["uuid"] = "new"
+    ceph.objects["Deployment"][0] = osd_deployment(0, "new", "a.lab")
+    assert steps.discard(ceph.call(), RECORD) == []
+
+
+@pytest.mark.parametrize("record", [{"osds": ["uuid-0"]}, RECORD | {"osds": "uuid-0"}])
+def test_malformed_record_is_refused_at_once(ceph: Scripted, record: dict) -> None:
+    with pytest.raises(Refused, match="names no OSDs") as refusal:
+        steps.discard(ceph.call(), record)
+    assert refusal.value.final
+
+
+@pytest.mark.parametrize(("others", "mute"), [((), ["health mute OSD_FLAGS 24h"]), (("host b-lab",), [])])
+def test_noout_is_marked_then_set_and_muted_only_if_alone(ceph: Scripted, others: tuple, mute: list[str]) -> None:
+    actions = steps.prepare(ceph.call(Disks.KEPT), RECORD)
+    warn(ceph, "osd.0", *others)
+    assert ceph.applied(actions) == [
+        "config-key set capi-rollout/noout/uuid-0 osd.0",
+        "osd set-group noout osd.0",
+        *mute,
+    ]
+
+
+def test_interrupted_preparation_is_completed_once(ceph: Scripted) -> None:
+    ceph.osds[0]["state"], ceph.answers[MARKS] = ["noout"], {"capi-rollout/noout/uuid-0": "osd.0"}
+    warn(ceph, "osd.0")
+    assert ceph.applied(steps.prepare(ceph.call(Disks.KEPT), RECORD)) == ["health mute OSD_FLAGS 24h"]
+    warn(ceph, "osd.0", muted=True)
+    assert steps.prepare(ceph.call(Disks.KEPT), RECORD) == []
+
+
+def test_persons_noout_is_neither_claimed_nor_cleared(ceph: Scripted) -> None:
+    ceph.osds[0]["state"] = ["noout"]
+    warn(ceph, "osd.0")
+    call = ceph.call(Disks.KEPT)
+    assert [*steps.prepare(call, RECORD), *steps.release(call, RECORD), *steps.release(call, None)] == []
+
+
+@pytest.mark.parametrize(("record", "more"), [(RECORD, []), (None, ["config-key rm capi-rollout/noout/purged"])])
+def test_release_clears_the_machines_flags_or_all_of_ours(ceph: Scripted, record: dict | None, more: list[str]) -> None:
+    ceph.answers[MARKS] = {"capi-rollout/noout/uuid-0": "osd.0", "capi-rollout/noout/purged": "osd.1"}
+    cleared = ["osd unset-group noout osd.0", "config-key rm capi-rollout/noout/uuid-0"]
+    assert ceph.applied(steps.release(ceph.call(Disks.KEPT), record)) == cleared + more
+
+
+def test_osd_has_returned_once_it_answers_or_was_purged_by_hand(ceph: Scripted) -> None:
+    for up, version in ((0, "18"), (1, "\n")):
+        ceph.osds[0]["up"], ceph.answers["tell osd.0 version"] = up, version
+        with pytest.raises(Refused, match=r"osd\.0 of Node a has not returned.*purge-osd 0 --force"):
+            steps.await_return(ceph.call(Disks.KEPT), RECORD)
+    ceph.answers["tell osd.0 version"] = "18"
+    steps.await_return(ceph.call(Disks.KEPT), RECORD)
+    ceph.osds[0].update(uuid="new", up=0)
+    steps.await_return(ceph.call(Disks.KEPT), RECORD)

@@ -1,0 +1,98 @@
+"""Commands in the toolbox: their deadlines, and the WebSocket that carries them."""
+
+import socket
+import subprocess
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+
+import pytest
+from websocket import ABNF
+
+from ci.cluster.settings import HERE
+from guards.kube.api.endpoint import Endpoint
+from guards.kube.errors import Unreachable
+from guards.storage.rook.pod_exec import Container, Finished, execute
+from guards.storage.rook.toolbox import BOUNDED, Toolbox
+from guards.storage.steps import Refused
+from tests.guards.storage.rook.kubelet import Answer, frame, kubelet, process
+
+
+def toolbox(answer: Callable[[Sequence[str]], Finished], monotonic: Callable[[], float] = lambda: 0) -> Toolbox:
+    return Toolbox(
+        "ceph", lambda words, _: Finished(0, "1000\n", "") if words[0] == "date" else answer(words), monotonic
+    )
+
+
+@pytest.mark.parametrize(("elapsed", "deadline"), [(0, "1030"), (10.9, "1040"), (45, "1060"), (500, "1060")])
+def test_deadline_is_on_the_pods_clock_and_ends_with_the_evidence(elapsed: float, deadline: str) -> None:
+    box = toolbox(lambda words: Finished(0, words[4], ""), iter((7, 7 + elapsed)).__next__)
+    assert box.run("status") == deadline
+
+
+@pytest.mark.parametrize(
+    ("ended", "cause"),
+    [(Finished(137, "{}", ""), "in time"), (Finished(16, "{}", "EBUSY"), "EBUSY"), (Finished(0, "", ""), "no JSON")],
+)
+def test_failed_command_is_refused(ended: Finished, cause: str) -> None:
+    with pytest.raises(Refused, match=cause):
+        toolbox(lambda _: ended).read("status")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("left", "script", "code"), [(60, "true", 0), (-1, "true", 124), (1, "true", 124), (3, "sleep 20", -9)]
+)
+def test_command_neither_starts_nor_goes_on_after_its_deadline(
+    tmp_path: Path, left: int, script: str, code: int
+) -> None:
+    deadline = int(subprocess.check_output(["date", "+%s"])) + left
+    command = ["sh", "-c", BOUNDED, "sh", str(deadline), "sh", "-c", f"{script}; touch effect"]
+    ended = subprocess.run(command, cwd=tmp_path, check=False).returncode
+    assert ended in ({code, 124} if code else {0})
+    assert (tmp_path / "effect").exists() is (code == 0)
+
+
+@pytest.fixture(scope="module")
+def pki(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("pki")
+    subprocess.run([HERE / "pki.sh", folder, "127.0.0.1", "node"], check=True)
+    return folder
+
+
+def run(pki: Path, answer: Answer, *command: str, seconds: float = 30, name: str = "node") -> Finished:
+    with kubelet(pki / "kubelet-server.crt", pki / "kubelet-server.key", answer) as port:
+        endpoint = Endpoint(f"https://127.0.0.1:{port}", ca=str(pki / "ca.crt"), server_name=name)
+        return execute(endpoint, Container("ceph", "tools", "main"), command, seconds)
+
+
+def pings(_: Sequence[str]) -> Iterator[bytes]:
+    while not threading.Event().wait(0.02):
+        yield ABNF(1, 0, 0, 0, ABNF.OPCODE_PING, 0, b"").format()
+
+
+@pytest.mark.thorough
+def test_exec_returns_long_output_and_the_exit_code_without_the_environments_proxy(
+    pki: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{refusing.getsockname()[1]}")
+        monkeypatch.setenv("no_proxy", "")
+        ended = run(pki, process, "sh", "-c", 'printf %100000s; printf %s "$0" >&2; exit 3', "a&b ü")
+    assert ended == Finished(3, " " * 100_000, "a&b ü")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("answer", "options", "cause"),
+    [
+        (lambda _: iter([frame(1, b"{}")]), {}, "ended before the command"),
+        (lambda _: iter([frame(3, b'{"status": "Failure", "message": "no sh"}')]), {}, "did not run.*no sh"),
+        (pings, {"seconds": 0.3}, "no result within"),
+        (process, {"name": "other"}, "certificate"),
+    ],
+)
+def test_exec_without_a_trusted_exit_code_is_an_error(pki: Path, answer: Answer, options: dict, cause: str) -> None:
+    with pytest.raises(Unreachable, match=cause):
+        run(pki, answer, "true", **options)

@@ -1,0 +1,55 @@
+"""What a run passes to the storage steps, and to the user's hooks beside them."""
+
+import pytest
+
+from guards.shared.hooks import ENTRY, GONE_AT, SKIP
+from guards.shared.storage import encode_storage
+from tests.guards.storage.test_sequence import WIPED
+from tests.support.hooks.argo import AFTER, BEFORE, END, Hooked
+from tests.support.hooks.typed import type_patch
+from tests.support.rollouts.lab import IN_PLACE
+
+pytestmark = pytest.mark.thorough
+STORAGE, STEP = encode_storage([WIPED]), WIPED.name
+
+
+def hooked() -> Hooked:
+    hooks = {"": {BEFORE: ["announce", STEP], AFTER: ["confirm", STEP], END: [STEP]}}
+    lab = Hooked("w", workers={"w": 1}, hooks=hooks)
+    lab.result_of = lambda call: f"result of {call.name}"
+    return lab
+
+
+def test_storage_steps_get_their_entry_and_a_users_hook_still_gets_the_only_other_result():
+    lab = hooked()
+    lab.run(storage=STORAGE).succeeded()
+    confirm, step = lab.called(AFTER)
+    assert (confirm.values["prepared"], step.values["prepared"]) == ("result of announce", f"result of {STEP}")
+    assert [call.phase for call in lab.calls if call.values.get(ENTRY) == STORAGE] == [BEFORE, AFTER, END]
+    assert (bool(step.values[GONE_AT]), GONE_AT in confirm.values) == (True, False)
+
+
+def test_storage_step_never_gets_the_result_of_a_users_hook():
+    lab = hooked()
+    lab.result_of = lambda call: "" if call.name == STEP else "ticket"
+    lab.run(storage=STORAGE).succeeded()
+    assert [call.values["prepared"] for call in lab.called(AFTER)] == ["ticket", ""]
+
+
+def test_machine_that_was_updated_in_place_is_not_reported_as_gone():
+    lab = Hooked(provider="talos-community", hooks={"": {AFTER: [STEP]}})
+    lab.control_plane.in_place = True
+    lab.change("cp", config="2")
+    lab.advance(3)
+    lab.run(until=lambda: lab.called(AFTER), storage=STORAGE, **IN_PLACE)
+    (step,) = lab.called(AFTER)
+    assert (step.values["successor"], step.values[GONE_AT]) == ("cp-1", "")
+
+
+def test_command_that_a_refusing_step_prints_lets_the_next_run_finish():
+    lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: [STEP], AFTER: [STEP]}})
+    lab.fail(AFTER, times=9)
+    assert lab.run(storage=STORAGE).exit == 3
+    lab.excused.add("w-1")
+    assert type_patch(lab, lab.called(AFTER)[0].values[SKIP])
+    lab.rerun(storage=STORAGE).succeeded()

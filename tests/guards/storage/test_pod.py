@@ -1,0 +1,127 @@
+"""The storage step's pod: its credentials, its result and its failure message, through the real client."""
+
+import base64
+import json
+from contextlib import closing
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from guards.exits import Exit
+from guards.shared.hooks import ENTRY, SKIP, Phase
+from guards.shared.storage import ACCESS, encode_storage
+from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
+from guards.storage import pod, trial
+from guards.storage.profile import Profile, Step
+from tests.guards.storage.test_sequence import MACHINE, WIPED, node
+from tests.support.api.faulty import reply
+from tests.support.checks.sources import KEY, TOKEN, Source
+
+CHANGER = storage_secret(WIPED.kind)
+PROFILE = Profile(
+    (),
+    {Phase.BEFORE_MACHINE: Step("record"), Phase.AFTER_MACHINE: Step("purge", changes=True)},
+    reads=(Grant("apps", ("deployments",), ("list",), "rook-ceph"),),
+    changes=(Grant("apps", ("deployments",), ("delete",), "rook-ceph"),),
+)
+
+
+class Workload(Source):
+    def __init__(self, folder: Path) -> None:
+        super().__init__()
+        self.folder, self.may = folder, {("list", "deployments"), ("delete", "deployments")}
+        self.system = SimpleNamespace(record=lambda call: {"osd": 1}, prepare=lambda *_: [], release=lambda *_: [])
+        for secret in (KUBECONFIGS, CHANGER):
+            (folder / secret).mkdir()
+            (folder / secret / KEY).write_bytes(self.kubeconfig())
+
+    def _answer(self, request):
+        if request.path == "/api/v1/nodes/host":
+            return reply(200, node("old") | {"apiVersion": "v1", "kind": "Node"})
+        return super()._answer(request)
+
+    def run(self, verb: str, **values: str) -> tuple[Exit, str]:
+        encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED])} | values).encode()).decode()
+        log = self.folder / "termination-log"
+        code = pod.Pod(self.folder, self.folder / "outputs", log, pytest.fail).main(verb, encoded)
+        return code, log.read_text() if log.exists() else ""
+
+
+@pytest.fixture
+def workload(tmp_path, monkeypatch):
+    with closing(Workload(tmp_path)) as server:
+        monkeypatch.setattr(pod, "profile_of", lambda entry: PROFILE)
+        monkeypatch.setattr(pod, "system_of", lambda entry: server.system)
+        monkeypatch.setattr(trial, "profile_of", lambda entry: PROFILE)
+        monkeypatch.setattr(trial, "system_of", lambda entry: server.system)
+        yield server
+
+
+@pytest.mark.thorough
+def test_step_that_changes_nothing_writes_its_result_with_only_the_read_only_kubeconfig(workload, capsys):
+    assert workload.run(ACCESS) == (Exit.DONE, "")
+    (workload.folder / CHANGER / KEY).unlink()
+    assert workload.run("beforeMachine") == (Exit.DONE, "")
+    result = json.loads((workload.folder / "outputs/result").read_text())
+    assert (result["machine"], result["node_uid"], result["record"]) == ("w-1", "old", {"osd": 1})
+    assert TOKEN not in capsys.readouterr().out
+
+
+def test_step_that_changes_nothing_cannot_get_the_other_client(workload):
+    workload.system.record = lambda call: call.changer()
+    assert workload.run("beforeMachine") == (
+        Exit.REFUSED,
+        "the beforeMachine step of storage-rook may not change anything",
+    )
+
+
+@pytest.mark.parametrize(("verb", "secret"), [("beforeMachine", KUBECONFIGS), (ACCESS, CHANGER)])
+def test_missing_kubeconfig_fails_before_the_machine_goes_and_names_connect(workload, verb, secret):
+    (workload.folder / secret / KEY).unlink()
+    connect = "capi-rollout connect --cluster homelab --cluster-namespace default"
+    assert workload.run(verb) == (Exit.REFUSED, f"key {KEY} of Secret {secret} is missing; next: {connect}")
+
+
+@pytest.mark.parametrize(("verb", "right"), [("beforeMachine", "list"), (ACCESS, "delete")])
+def test_missing_permission_fails_before_the_machine_goes(workload, verb, right):
+    workload.may.remove((right, "deployments"))
+    code, message = workload.run(verb)
+    assert (code, f"may not {right} deployments in rook-ceph; next: capi-rollout connect" in message) == (3, True)
+
+
+def test_admin_kubeconfig_is_refused_as_the_read_only_one(workload):
+    workload.may.add(("list", "secrets"))
+    code, message = workload.run("beforeMachine")
+    assert (code, "may list secrets" in message) == (3, True)
+
+
+def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(workload, capsys):
+    code, message = workload.run("afterMachine", **{SKIP: "kubectl patch it"})
+    assert (code, "the record of what rook kept on w-1 is missing" in message) == (3, True)
+    assert capsys.readouterr().out.endswith("skip the afterMachine hooks of w-1: kubectl patch it\n")
+
+
+def test_call_without_an_entry_names_the_fix(workload):
+    code, message = workload.run("afterMachine", **{ENTRY: ""})
+    assert (code, "capi-rollout export" in message) == (Exit.CONTRACT, True)
+
+
+def test_trial_lists_what_each_node_would_lose_and_cannot_get_the_other_client(workload):
+    workload.system.record = lambda call: {"osd": call.values["node"]} if call.values["node"] != "empty" else {}
+    workload.system.describe = lambda record: f"osd-{record['osd']}"
+    assert workload.run("trial afterMachine", nodes="a,empty,b") == (Exit.DONE, "")
+    assert (workload.folder / "outputs/result").read_text().splitlines() == [
+        "after a it would destroy osd-a",
+        "after b it would destroy osd-b",
+    ]
+    workload.system.record = lambda call: call.changer()
+    assert workload.run("trial afterMachine", nodes="a") == (Exit.REFUSED, "a trial may not change anything")
+
+
+def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
+    workload.may = set()
+    assert workload.run("trial afterMachine") == (Exit.DONE, "")
+    assert "may not list deployments" in workload.run("trial afterMachine", nodes="a")[1]
+    (workload.folder / KUBECONFIGS / KEY).unlink()
+    assert "is missing; next: capi-rollout connect" in workload.run("trial afterMachine")[1]
