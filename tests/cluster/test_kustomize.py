@@ -1,6 +1,6 @@
 """Tests that the real API server and its webhooks accept the `kustomize build` output in a strict dry run.
 
-The builds themselves, with and without Secrets, need no cluster and are tested in tests/authoring/manifests.
+The builds themselves, with and without Secrets, need no cluster and are tested in tests/workflows/manifests.
 """
 
 import json

@@ -2,7 +2,7 @@
 
 Wave -1 alone leaves the cluster one worker short, and nothing changes until wave 0 follows. Argo CD's built-in health
 check reports Progressing meanwhile, so wave 0 would never start. CAPI_ROLLOUT_RECORD=1 saves the objects of that moment
-for the fast tests (tests/authoring/recorded).
+for the fast tests (tests/workflows/manifests/recorded).
 """
 
 import json
@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 MINOR = "v1.36.0"
 """The target Kubernetes version; test clusters are created with v1.35.0."""
-RECORDED = ROOT / "tests/authoring/recorded/minor-version.json"
+RECORDED = ROOT / "tests/workflows/manifests/recorded/minor-version.json"
 
 
 @dataclass(frozen=True)

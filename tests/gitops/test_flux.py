@@ -11,7 +11,6 @@ import yaml
 
 from ci.cluster import network
 from ci.cluster.settings import pins
-from tests.authoring.test_install import EXAMPLES
 from tests.cluster.gate.faults import permits_unused
 from tests.cluster.gate.judge import judging
 from tests.cluster.gate.lab import CLUSTER, CP, WEB, Lab
@@ -20,6 +19,7 @@ from tests.gitops import provision
 from tests.gitops.conftest import running
 from tests.gitops.flux import Flux, reconciling
 from tests.gitops.installation import PERMIT
+from tests.workflows.exporter.test_install import EXAMPLES
 from workflows import export
 from workflows.site import load
 

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.gitops
 
 OVERLAY = ROOT / "overlay/management"
 OURS = yaml.safe_load((OVERLAY / "argo-cd/argocd-cm-health.yaml").read_text())["data"]
-SKEWED = json.loads((ROOT / "tests/authoring/recorded/minor-version.json").read_text())["machineDeployment"]
+SKEWED = json.loads((ROOT / "tests/workflows/manifests/recorded/minor-version.json").read_text())["machineDeployment"]
 
 
 def health(item: Object, overrides: dict[str, str], folder: Path) -> str | None:

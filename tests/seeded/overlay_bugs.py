@@ -6,7 +6,7 @@ Each would deploy something that differs from the config file, or block an Argo 
 from tests.seeded.bug import Bug
 
 HOMELAB, ARGO_CD = "workflows/manifests/cluster.py", "workflows/manifests/argocd.py"
-V, H = "tests/authoring/manifests/test_overlays.py::", "tests/authoring/manifests/test_health.py::"
+V, H = "tests/workflows/manifests/test_overlays.py::", "tests/workflows/manifests/test_health.py::"
 NEVER_BACK = H + "test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds"
 UNKNOWN = H + "test_argo_cd_does_not_show_a_control_plane_as_healthy_if_it_is_stale_unknown_failed_or_paused"
 

@@ -24,7 +24,7 @@ EQUAL = "tests/guards/kube/capi/test_templates.py::test_"
 CHOICE = "tests/guards/kube/capi/test_machine_sets.py::test_"
 AFTER = "tests/guards/kube/capi/test_machine_sets.py::test_"
 GRANTED = "tests/guards/kube/capi/test_observe.py::test_"
-NO_KIND = "tests/authoring/site/test_site.py::test_"
+NO_KIND = "tests/workflows/site/test_site.py::test_"
 UNMET = "tests/guards/kube/capi/test_rows.py::test_"
 ADDRESSES = "tests/guards/kube/capi/test_rows.py::test_"
 FOLLOWED = "tests/guards/kube/capi/test_observe.py::test_"
@@ -73,11 +73,11 @@ BUGS = (
     Bug("group-begins-well", ACCESS, "INFRASTRUCTURE_GROUP.fullmatch(group)", "INFRASTRUCTURE_GROUP.match(group)", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
     Bug("secrets-granted", ACCESS, ' or kind == "Secret"', "", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
     Bug("template-of-others", "workflows/site/clusters.py", 'if self.templates != f"{self.machines}Template":', "if False:",
-        "tests/authoring/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
+        "tests/workflows/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
     Bug("first-kind-granted", SITE, "for each in cluster.infrastructure)", "for each in cluster.infrastructure[:1])",
-        "tests/authoring/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),
+        "tests/workflows/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),
     Bug("every-lease", ACCESS, "LEASE_NAMED, leases),", "LEASE_NAMED),",
-        "tests/authoring/manifests/test_rbac.py::test_lease_get_and_update_are_limited_to_configured_cluster_names"),
+        "tests/workflows/manifests/test_rbac.py::test_lease_get_and_update_are_limited_to_configured_cluster_names"),
     Bug("lease-asked-without-name", PERMISSIONS, "(LEASE_NAMED, name)", '(LEASE_NAMED, "")',
         "tests/guards/steps/test_steps.py::test_last_log_line_is_the_status_message"),
     Bug("names-ignored", ACCESS, "meant = not self.names or name in self.names", "meant = True",

@@ -9,17 +9,17 @@ TRIGGER, EVENTS, BACKSTOP = "workflows/sensor.py", "workflows/manifests/events.p
 RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "workflows/site/keys.py"
 UNATTENDED, LOOK, FLAGS = "guards/core/rollout/resync.py", "guards/runner/backstop.py", "guards/flags.py"
 T, U, L = (
-    "tests/authoring/manifests/test_trigger.py::",
+    "tests/workflows/manifests/test_trigger.py::",
     "tests/guards/core/rollout/test_unattended.py::",
     "tests/guards/runner/test_backstop.py::",
 )
 F, B = (
-    "tests/authoring/manifests/test_filter.py::test_sensor_filter_accepts_only_spec_changes_of_a_labelled_control_plane_that_is_not_being_deleted",
-    "tests/authoring/manifests/test_backstop.py::",
+    "tests/workflows/manifests/test_filter.py::test_sensor_filter_accepts_only_spec_changes_of_a_labelled_control_plane_that_is_not_being_deleted",
+    "tests/workflows/manifests/test_backstop.py::",
 )
 R, S = (
-    "tests/authoring/manifests/test_rbac.py::",
-    "tests/authoring/site/test_site.py::test_invalid_config_reports_key_and_reason",
+    "tests/workflows/manifests/test_rbac.py::",
+    "tests/workflows/site/test_site.py::test_invalid_config_reports_key_and_reason",
 )
 NAMING, TRIGGERED = "guards/shared/naming.py", "guards/kube/argo/triggered.py"
 AGREE = T + "test_sensor_template_and_python_code_derive_the_same_valid_workflow_name"
@@ -42,7 +42,7 @@ BUGS = (
     Bug("postponed-without-a-word", TRIGGERED, ", **described}", "}", T + "test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines"),
     Bug("postponed-submission-without-a-word", "workflows/submission/workflow.py",
         "            **_described(target),\n", "",
-        "tests/cli/test_submit.py::test_submitted_workflow_spec_contains_only_the_template_reference_and_the_arguments"),
+        "tests/workflows/submission/test_submit.py::test_submitted_workflow_spec_contains_only_the_template_reference_and_the_arguments"),
     Bug("name-of-a-float", TRIGGER, " | int64 }}", " }}", T + "test_large_control_plane_generation_number_appears_as_a_plain_integer_in_the_workflow_name"),
     Bug("arguments-shifted", TRIGGER, "for place, argument in enumerate(ARGUMENTS)", "for place, argument in enumerate(KEYS, 1)",
         T + "test_sensor_fills_each_workflow_argument_from_the_matching_event_field"),
@@ -53,7 +53,7 @@ BUGS = (
     Bug("typos-pass", EVENTS, 'extra="forbid"', 'extra="ignore"', T + "test_argo_events_models_reject_unknown_keys"),
     Bug("bus-last", TRIGGER, 'annotations={SYNC_WAVE: "0"}', 'annotations={SYNC_WAVE: "3"}', T + "test_sync_waves_order_event_bus_then_sensor_then_event_source"),
     Bug("bus-uninvited", TRIGGER, " if jetstream else []", "",
-        "tests/authoring/exporter/test_golden.py::test_committed_overlay_matches_a_fresh_export"),
+        "tests/workflows/exporter/test_golden.py::test_committed_overlay_matches_a_fresh_export"),
     Bug("two-servers", "workflows/site/installation.py", "if self.replicas == 2:", "if False:", S + "[two buses]"),
     Bug("lost-deleting", UNATTENDED, "if generation.deleting:", "if False:", LEFT + "[deleting]"),
     Bug("lost-no-label", UNATTENDED, "if not generation.cluster:", "if False:", LEFT + "[no label]"),
@@ -85,6 +85,6 @@ BUGS = (
         B + "test_backstop_uses_its_own_service_account"),
     Bug("backstop-two-at-once", BACKSTOP, '"Forbid"', '"Allow"', B + "test_cron_workflow_forbids_concurrency_and_only_references_its_template"),
     Bug("backstop-uninvited", SITE, "backstop: bool = False", "backstop: bool = True",
-        "tests/authoring/site/test_site.py::test_minimal_config_loads_with_defaults"),
+        "tests/workflows/site/test_site.py::test_minimal_config_loads_with_defaults"),
     Bug("backstop-one-namespace", BACKSTOP, '",".join(namespaces)', "namespaces[0]", B + "test_periodic_resync_covers_every_configured_namespace"),
 )  # fmt: skip

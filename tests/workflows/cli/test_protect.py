@@ -1,0 +1,131 @@
+"""Tests of the config key `protect`, which rejects pool deletions: its exported manifests, and what
+`doctor` verifies.
+"""
+
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from tests.support.cli.fixtures import ROOT, Run
+from tests.support.cli.installation import Installation
+from tests.workflows.doctor import test_doctor
+from tests.workflows.doctor.test_doctor import Change
+from tests.workflows.doctor.test_doctor_gate import BINDING, STATUS, problems, reply
+from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
+from workflows.site import Site, SiteError, load
+
+doctor = test_doctor.doctor
+POLICY = "ValidatingAdmissionPolicy"
+
+
+def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
+    base = load(ROOT / "rollout.yaml").model_dump(by_alias=True, mode="json")
+    entry = {"name": "homelab", "infrastructure": base["clusters"][0]["infrastructure"]}
+    listed = [entry | each for each in clusters or [{}]]
+    (folder / "rollout.yaml").write_text(yaml.safe_dump({"image": base["image"], "clusters": listed, **keys}))
+    return load(folder / "rollout.yaml")
+
+
+@pytest.mark.parametrize(
+    ("entry", "keys", "problem"),
+    [
+        ({}, {"protect": True}, "protect.*needs enforce: true for at least one cluster"),
+        ({"protect": True, "enforce": False}, {"enforce": True}, "protect.*needs enforce: true for cluster homelab"),
+        ({}, {"enforce": True, "clusterApiUser": "a' || true"}, "clusterApiUser.*a Kubernetes user name"),
+    ],
+)
+def test_config_with_invalid_pool_protection_settings_fails_to_load(
+    tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str
+) -> None:
+    with pytest.raises(SiteError, match=problem):
+        site(tmp_path, entry, **keys)
+
+
+def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have_it_enabled(tmp_path: Path) -> None:
+    clusters = {}, {"name": "off", "protect": False}, {"name": "watched", "enforce": False}
+    keys = {"enforce": True, "parameters": {"maxConcurrentUnavailable": "2"}}
+    plain, protected = (files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))
+    assert not re.search("capi-rollout.protect", json.dumps(plain))
+    assert [each["metadata"]["name"] for each in protected[POLICY_FILE] if each not in plain[POLICY_FILE]] == [
+        "capi-rollout-protect.default",
+        "capi-rollout-protect-scale.default",
+        "capi-rollout-protect.default.homelab",
+        "capi-rollout-protect-scale.default",
+    ]
+    assert [each["metadata"]["labels"].get("capi-rollout/protect") for each in protected[PERMITS_FILE]] == ["2", None]
+
+
+@pytest.mark.thorough
+def test_export_prints_command_to_delete_leftover_policy_binding_after_protect_is_disabled(
+    run: Run, folder: Path
+) -> None:
+    site(folder, enforce=True, protect=True)
+    assert run("export").exit_code == 0
+    site(folder, enforce=True)
+    assert "delete validatingadmissionpolicybinding capi-rollout-protect.default.homelab" in run("export").output
+
+
+@pytest.fixture
+def cluster(folder: Path) -> Iterator[Installation]:
+    installed = Installation(site(folder, enforce=True, protect=True))
+    account("capi-manager")(installed)
+    yield installed
+    installed.close()
+
+
+def account(name: str) -> Change:
+    return lambda c: c.the("Deployment", "capi-controller")["spec"]["template"]["spec"].update(serviceAccountName=name)
+
+
+def budget(cluster: Installation) -> None:
+    cluster.the("RolloutPermit", "")["metadata"]["labels"]["capi-rollout/protect"] = "9"
+
+
+def only_warns(cluster: Installation) -> None:
+    cluster.the(BINDING, "capi-rollout-protect-scale")["spec"]["validationActions"] = ["Warn"]
+
+
+def admits_the_probe(cluster: Installation) -> None:
+    reply(STATUS, cluster.answer("GET", STATUS.removesuffix("/status"), None))(cluster)
+
+
+CASES: dict[str, Change] = {
+    "capi-rollout-protect.default does not exist": lambda c: c.remove(POLICY, "capi-rollout-protect."),
+    "capi-rollout-protect-scale.default differs from the export": only_warns,
+    "lacks the config file's protect, budget": budget,
+    "no admission policy rejected the probe": admits_the_probe,
+    "set clusterApiUser: system:serviceaccount:programs:other": account("other"),
+}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seen", CASES)
+def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
+    doctor: Run, cluster: Installation, seen: str
+) -> None:
+    assert problems(doctor, "protect")[1] == []
+    CASES[seen](cluster)
+    code, (row,) = problems(doctor, "protect")
+    assert (code, seen in row) == (3, True), row
+
+
+@pytest.mark.thorough
+def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
+    doctor: Run, cluster: Installation, folder: Path
+) -> None:
+    site(folder, enforce=True)
+    assert len(problems(doctor, "protect")[1]) == 1, "the RolloutPermit still has the label"
+    del cluster.the("RolloutPermit", "")["metadata"]["labels"]["capi-rollout/protect"]
+    (row,) = (each for each in json.loads(doctor("-o", "json").stdout)["checks"] if each["check"] == "protect")
+    assert (row["result"], "protect: true would reject that" in row["seen"]) == ("good", True)
+
+
+@pytest.mark.thorough
+def test_doctor_reports_leftover_protect_policy_binding_of_a_cluster_in_watch_mode(doctor: Run, folder: Path) -> None:
+    site(folder)
+    assert any("capi-rollout-protect.default.homelab" in row for row in problems(doctor, "gate-leftovers")[1])

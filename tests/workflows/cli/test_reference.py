@@ -1,0 +1,32 @@
+"""The generated CLI and config reference pages are complete.
+
+tests/workflows/exporter/test_golden.py checks that they are up to date.
+"""
+
+import json
+
+import typer
+
+from workflows import site
+from workflows.cli import app
+from workflows.site.manual import config_reference
+from workflows.terminal.manual import cli_reference
+
+
+def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
+    root = typer.main.get_command(app)
+    sections = {part.partition("\n")[0]: part for part in cli_reference(root).split("\n## ")}
+    commands = dict(root.commands)  # type: ignore[attr-defined]
+    commands |= {f"gate {name}": each for name, each in commands.pop("gate").commands.items()}
+    for name, command in commands.items():
+        linked = [text for title, text in sections.items() if f"[{title}](" in sections[name]]
+        flags = [flag for each in command.params for flag in each.opts if flag.startswith("--")]
+        assert [flag for flag in flags if flag not in "".join([sections[name], *linked])] == [], name
+
+
+def test_config_reference_has_a_row_for_each_key() -> None:
+    schema, page = json.loads(site.schema()), config_reference()
+    keys = {key for part in (schema, *schema["$defs"].values()) for key in part.get("properties", {})}
+    keys |= set(schema["properties"]["parameters"]["propertyNames"]["enum"])
+    assert [key for key in keys if f"\n| `{key}` |" not in page] == []
+    assert "| `clusters` | list of [object](#clusters) | required |" in page

@@ -1,0 +1,50 @@
+"""The examples of docs/gitops.md, built over the exported overlay."""
+
+import re
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests.support.verify.trees import report
+from workflows.verify.files import Worktree
+from workflows.verify.sources import Sources
+from workflows.verify.tree import Tree, load
+
+PAGE = (Path(__file__).parents[3] / "docs/gitops.md").read_text(encoding="utf-8")
+EXAMPLES: dict[str, str] = {
+    name: re.findall(r"```yaml\n(.*?)```", PAGE.partition(f"\n## {name}\n")[2], re.DOTALL)[0]
+    for name in ("Argo CD", "Flux")
+}
+
+
+@pytest.fixture
+def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
+    """Return a function that builds a GitOps tree from the exported overlay and one documented example."""
+
+    def write(example: str) -> Tree:
+        shutil.copytree(repository / "overlay", tmp_path / "overlay")
+        (tmp_path / "apps.yaml").write_text(EXAMPLES[example])
+        return load(Sources(Worktree()), str(tmp_path), None, set(), None)
+
+    return write
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("example", EXAMPLES)
+def test_install_example_applies_every_folder_and_passes_verify(example: str, tree: Callable[[str], Tree]) -> None:
+    built = tree(example)
+    assert report(Path(built.folder)).findings == ()
+    applied = {item.kind for _, item in built.applied}
+    assert {"WorkflowTemplate", "Sensor", "EventSource", "Role", "MachineDeployment", "TalosControlPlane"} <= applied
+
+
+def test_flux_example_sets_the_apply_policy_merge_so_that_flux_keeps_a_pools_pause_annotation(
+    tree: Callable[[str], Tree],
+) -> None:
+    policy = {
+        item.kind: item.root.text("metadata", "annotations", "kustomize.toolkit.fluxcd.io/ssa")
+        for _, item in tree("Flux").applied
+    }
+    assert (policy["TalosControlPlane"], policy["MachineDeployment"]) == ("Merge", "Merge")

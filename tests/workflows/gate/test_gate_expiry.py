@@ -1,0 +1,94 @@
+"""Tests of `gate open --for`, checked by which machines the simulated controllers then remove."""
+
+from datetime import datetime, timedelta
+
+import pytest
+
+from guards.kube.errors import Invalid
+from tests.support.cli.enforced import CP, FIRST, Enforced
+from tests.support.cli.guarded import supervise
+from tests.support.simulator import permit_edits
+from tests.workflows.gate.test_gate import HOURS, open_gate
+from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
+
+pytestmark = pytest.mark.thorough
+
+
+def test_pool_override_ends_by_itself(lab: Enforced) -> None:
+    done = open_gate(lab, "--pool", FIRST, "--for", "3h")
+    (shown,) = lab.document("status")["gate"]["overrides"]
+    until = datetime.fromisoformat(shown["expiresAt"])
+    assert (until - datetime.fromisoformat(shown["at"]), "warning" in done.stderr) == (timedelta(hours=3), False)
+    assert f"until {until:%F %T} UTC" in done.stdout
+    lab.commit(FIRST)
+    lab.person.advance(HOURS)
+    assert lab.outdated(FIRST) == []
+    lab.person.change(FIRST, config="3")
+    lab.person.advance(HOURS)
+    gate = lab.document("status")["gate"]
+    assert (len(lab.outdated(FIRST)), gate["overrides"], gate["pending"][0]["state"]) == (3, [], "held")
+    assert f"Gate closed for MachineDeployment {FIRST}" in lab.cli("gate", "close").stdout
+    history = permit_edits.status(lab.person)["overrideHistory"]
+    assert [(each["action"], "expiresAt" in each) for each in history] == [("open", True), ("close", False)]
+
+
+def test_run_grants_permits_again_after_an_override_has_expired(lab: Enforced) -> None:
+    open_gate(lab, "--pool", FIRST, "--for", "1m")
+    lab.person.advance(60)
+    lab.commit(FIRST)
+    supervise(lab, 12, lambda: True)
+    assert len(lab.outdated(FIRST)) < 3
+
+
+def test_machine_override_that_expires_during_the_back_off_removes_nothing(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    done = open_gate(lab, "--machine", lab.outdated(FIRST)[0], "--for", "1s")
+    lab.person.advance(HOURS)
+    assert (done.exit_code, "[back-off]" in done.stderr, len(lab.outdated(FIRST))) == (0, True, 3)
+
+
+def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> None:
+    open_gate(lab, "--pool", FIRST, "--for", "1m")
+    open_gate(lab, "--pool", FIRST)
+    assert [each["expiresAt"] for each in lab.document("status")["gate"]["overrides"]] == [None]
+
+
+@pytest.mark.parametrize(
+    ("policy", "pool", "why"),
+    [("has_clock", FIRST, "earlier release"), ("bound", FIRST, "no admission policy"), ("gates_delete", CP, "DELETE")],
+)
+def test_expiry_that_would_not_be_enforced_is_refused(lab: Enforced, policy: str, pool: str, why: str) -> None:
+    setattr(lab.person.admission, policy, not getattr(lab.person.admission, policy))
+    done = open_gate(lab, "--pool", pool, "--for", "1h", "--yes")
+    assert (done.exit_code, why in done.stderr, permit_edits.status(lab.person)) == (3, True, {})
+
+
+def test_workers_override_can_expire_although_the_control_plane_is_held_at_its_delete(lab: Enforced) -> None:
+    lab.person.admission.gates_delete = True
+    assert open_gate(lab, "--pool", FIRST, "--for", "1h").exit_code == 0
+
+
+@pytest.mark.parametrize("duration", ["", "0s", "30", "1d", "-5m"])
+def test_invalid_duration_is_a_usage_error(lab: Enforced, duration: str) -> None:
+    done = open_gate(lab, "--pool", FIRST, f"--for={duration}")
+    assert (done.exit_code, "--for" in done.stderr, permit_edits.status(lab.person)) == (2, True, {})
+
+
+@pytest.mark.parametrize(
+    ("answer", "code", "text"), [("", 3, "earlier release"), (IGNORES_EXPIRING, 0, "stays protected")]
+)
+def test_pool_override_can_expire_only_if_the_protection_policy_ignores_it(
+    lab: Enforced, monkeypatch: pytest.MonkeyPatch, answer: str, code: int, text: str
+) -> None:
+    def with_protection(status: dict, old: dict) -> None:
+        if status.get("message") == PROBE:
+            raise Invalid(f"{PROBE} rejected.{answer}")
+        gate_policy(status, old)
+
+    gate_policy, (permit,) = lab.person.admission.check_status, lab.person.all("RolloutPermit")
+    monkeypatch.setattr(lab.person.admission, "check_status", with_protection)
+    permit.labels[BUDGET_LABEL] = "1"
+    lab.person.touch(permit)
+    lab.person.admission.store(permit.version, {})
+    done = open_gate(lab, "--pool", FIRST, "--for", "1h")
+    assert (done.exit_code, text in done.output, "can also be deleted" in done.output) == (code, True, False)

@@ -1,0 +1,156 @@
+"""The effect of `controlPlaneProvider` on the exported manifests."""
+
+import json
+from typing import Any
+
+import pytest
+from pydantic import ValidationError
+
+from guards.flags import read_parameters
+from tests.support.export.lua import health
+from tests.workflows.manifests.test_filter import control_plane, passes
+from workflows.manifests import backstop, rbac
+from workflows.manifests.admission import objects
+from workflows.manifests.admission.health import checks
+from workflows.manifests.run_defaults import site_values
+from workflows.sensor import trigger
+from workflows.site import Site
+
+METAL3 = {"version": "v1beta1", "machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
+KUBEADM = {"controlPlaneProvider": "kubeadm"}
+OWNER = [{"kind": "ClusterClass", "name": "x"}, {"kind": "Cluster", "name": "a"}]
+
+
+def site(*clusters: dict[str, Any], **keys: Any) -> Site:
+    """Return a config with clusters named a, b and so on, each with the given keys."""
+    listed = [{"name": "abc"[i], "infrastructure": METAL3} | each for i, each in enumerate(clusters or [{}])]
+    return Site.model_validate({"image": {"tag": "1"}, "clusters": listed} | keys)
+
+
+def provider_grants(site: Site) -> dict[str, set[str]]:
+    groups = ("controlplane.cluster.x-k8s.io", "bootstrap.cluster.x-k8s.io")
+    found = {
+        name: {resource for rule in rules if rule.group in groups for resource in rule.resources}
+        for name, _, rules, _ in rbac.grants(site)
+    }
+    return {name: resources for name, resources in found.items() if resources}
+
+
+def policy(site: Site) -> dict[str, Any]:
+    return dict(objects.files(site)[objects.POLICY_FILE][0]["spec"])
+
+
+def operations(site: Site) -> set[str]:
+    return {each for rule in policy(site)["matchConstraints"]["resourceRules"] for each in rule["operations"]}
+
+
+def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
+    roles = ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-event-source", "capi-rollout-backstop")
+    assert provider_grants(site(backstop=True, **KUBEADM)) == {role: {"kubeadmcontrolplanes"} for role in roles}
+
+
+def test_unsupported_control_plane_provider_gets_no_rbac_rules_and_no_argo_events_trigger() -> None:
+    other = site(controlPlaneProvider="other")
+    assert (provider_grants(other), trigger(other)) == ({}, [])
+    assert "capi-rollout-sensor" not in {name for name, *_ in rbac.grants(other)}
+
+
+def test_argo_events_watches_each_control_plane_kind_once_and_has_a_trigger_for_each() -> None:
+    sensor, source = (each["spec"] for each in trigger(site({}, KUBEADM, KUBEADM)))
+    watched = {name: (each["resource"], each["version"]) for name, each in source["resource"].items()}
+    assert watched == {
+        "tcp-upsert": ("taloscontrolplanes", "v1alpha3"),
+        "kcp-upsert": ("kubeadmcontrolplanes", "v1beta2"),
+    }
+    assert [each["template"]["conditions"] for each in sensor["triggers"]] == list(watched)
+
+
+def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
+    spec = trigger(site(**KUBEADM))[0]["spec"]
+    script = spec["dependencies"][0]["filters"]["script"]
+    orphan, owned = control_plane(labels=None), control_plane(labels=None, ownerReferences=OWNER)
+    changed = control_plane(8, labels=None, ownerReferences=OWNER)
+    events = [(orphan, None), (owned, None), (owned, orphan), (owned, owned), (changed, owned)]
+    assert [passes(script, *each) for each in events] == [False, True, True, False, True]
+    assert "metadata.labels " not in json.dumps(
+        [fill["src"] for fill in spec["triggers"][0]["template"]["k8s"]["parameters"]]
+    )
+
+
+def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_does_not_use_talos() -> None:
+    def told(site: Site) -> str | None:
+        (step,) = backstop.workflow_template(site)["spec"]["templates"]
+        return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
+
+    assert told(site()) is None
+    assert told(site({}, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
+
+
+def test_admission_policy_covers_delete_requests_only_if_a_kubeadm_cluster_is_in_enforce_mode() -> None:
+    assert operations(site(enforce=True)) == {"CREATE", "UPDATE"}
+    assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
+    assert operations(site({"enforce": True}, KUBEADM)) == {"CREATE", "UPDATE"}
+    assert operations(site(enforce=True, **KUBEADM)) == {"CREATE", "UPDATE", "DELETE"}
+
+
+def test_cluster_level_control_plane_service_account_overrides_top_level_one() -> None:
+    own = KUBEADM | {"controlPlaneServiceAccount": "own/kcp"}
+    found = site(KUBEADM, own, {}, enforce=True, controlPlaneServiceAccount="shared/kcp")
+    assert [found.service_account_of(each) for each in found.clusters] == ["shared/kcp", "own/kcp", None]
+    assert all(f"'system:serviceaccount:{each}:kcp'" in json.dumps(policy(found)) for each in ("shared", "own"))
+
+
+def test_remediation_is_enabled_for_a_talos_cluster_but_not_for_a_kubeadm_cluster() -> None:
+    values = site_values(site({}, KUBEADM, remediation={"enabled": True}))
+    runs = [read_parameters({"clusterName": name, "maxRemediations": "", "siteValues": values}) for name in "ab"]
+    assert [(run.control_plane_provider, run.max_remediations) for run in runs] == [("talos", 2), ("kubeadm", 0)]
+
+
+POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12", "machineTemplate": "m"}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "keys", "named"),
+    [
+        (KUBEADM | {"overlay": "a", "controlPlane": POOL, "workers": [POOL]}, {}, "overlay"),
+        (KUBEADM | {"parameters": {"maxRemediations": 1}}, {}, "maxRemediations"),
+        (KUBEADM, {"remediation": {"enabled": True}}, "remediation.enabled"),
+        ({"controlPlaneProvider": "rke2"}, {}, "controlPlaneProvider"),
+        ({"controlPlaneServiceAccount": "a/b"}, {}, "controlPlaneServiceAccount"),
+        ({}, {"controlPlaneServiceAccount": "a/b"}, "controlPlaneServiceAccount"),
+        (KUBEADM, {"controlPlaneServiceAccount": "manager"}, "controlPlaneServiceAccount"),
+        (KUBEADM, {"controlPlaneServiceAccount": "a/b' || true"}, "controlPlaneServiceAccount"),
+        ({"controlPlaneProvider": "other"}, {"backstop": True}, "backstop"),
+    ],
+)
+def test_invalid_or_provider_incompatible_config_keys_are_rejected(
+    cluster: dict[str, Any], keys: dict[str, Any], named: str
+) -> None:
+    with pytest.raises(ValidationError) as error:
+        site(cluster, **keys)
+    assert any(named in f"{each['loc']} {each['msg']}" for each in error.value.errors())
+
+
+@pytest.mark.parametrize(
+    ("changes", "generation", "status", "held"),
+    [
+        ({}, 2, "Healthy", False),
+        ({}, 3, "Progressing", False),
+        ({"RollingOut": "True"}, 2, "Progressing", True),
+        ({"MachinesReady": "Unknown"}, 2, "Progressing", False),
+        ({"Paused": "True"}, 2, "Suspended", False),
+    ],
+)
+def test_argo_cd_health_of_a_kubeadm_control_plane_is_derived_from_its_conditions(
+    changes: dict[str, str], generation: int, status: str, held: bool
+) -> None:
+    (script,) = (lua for kind, lua in checks(site(enforce=True, **KUBEADM)).items() if "Kubeadm" in kind.name)
+    conditions = {"RollingOut": "False", "Available": "True", "MachinesReady": "True"} | changes
+    rows = [{"type": kind, "status": value, "observedGeneration": 2} for kind, value in conditions.items()]
+    kcp = {
+        "metadata": {"namespace": "default", "generation": generation, "ownerReferences": OWNER},
+        "spec": {"replicas": 3},
+        "status": {"replicas": 3, "observedGeneration": 1, "conditions": rows},
+    }
+    found, message = health(script, kcp)
+    assert (found, "submit --scope all --cluster a" in message) == (status, held)

@@ -1,0 +1,176 @@
+"""The warnings and notes that `plan` prints beside the machine list, each only when it applies."""
+
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from guards.core.model import HealthCheck
+from guards.core.poll import Poll
+from guards.kube.access import LEASE
+from guards.shared.naming import lease_name
+from guards.simulator import faults
+from guards.simulator.scenarios import WORKERS
+from tests.guards.talos.test_certificate import TALOS
+from tests.support.status.world import Person, parameters, reader, supervised, world
+from tests.support.talos.pki import NOW
+from tests.workflows.plan.test_screens import next_roll
+from workflows.plan.ahead import Ahead, certificate_ends, look_ahead
+from workflows.plan.concerns import concerns
+from workflows.plan.document import of_cluster
+
+
+def ahead(simulation: Person | None = None, **changes: str) -> Ahead:
+    return look_ahead(reader(simulation or world("healthy")), parameters(**changes))
+
+
+def said(found: Ahead) -> str:
+    return "\n".join(f"{each.level} {each.what} {each.impact}" for each in concerns(found))
+
+
+def of_cluster_named(name: str, namespace: str = "default") -> dict[str, Any]:
+    marks = {"cluster.x-k8s.io/cluster-name": name, "cluster.x-k8s.io/cluster-namespace": namespace}
+    return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n", "annotations": marks}}
+
+
+@pytest.mark.parametrize(
+    ("nodes", "expected"),
+    [
+        ([of_cluster_named("homelab")], "homelab is self-managed:"),
+        ([of_cluster_named("other"), of_cluster_named("homelab", "lab"), {"metadata": {"name": "n"}}], ""),
+        (None, "whether homelab is self-managed"),
+    ],
+)
+def test_self_managed_cluster_is_detected_from_node_annotations(nodes: Any, expected: str) -> None:
+    simulation = world("healthy")
+    simulation.nodes = nodes
+    found = said(ahead(simulation))
+    assert ("self-managed" in found) == bool(expected)
+    assert expected in found
+
+
+def test_plan_does_not_warn_that_a_cluster_manages_itself_if_no_machine_is_outdated() -> None:
+    simulation = world("converged")
+    simulation.nodes = [of_cluster_named("homelab")]
+    assert concerns(ahead(simulation)) == ()
+
+
+@pytest.mark.parametrize(("hours", "warned"), [(1, True), (23, True), (25, False)])
+def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned: bool) -> None:
+    """Check the warning about a client certificate that expires during the rollout.
+
+    One day is assumed when the rollout's duration is unknown.
+    """
+    found = ahead()
+    ends = found.poll.snapshot.server_time + timedelta(hours=hours)
+    assert ("client certificate" in said(replace(found, credential_ends=ends))) is warned
+
+
+def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or_invalid(tmp_path: Path) -> None:
+    """Check that a missing or invalid certificate file gives no expiry, since most users authenticate without a client
+    certificate.
+    """
+    file = tmp_path / "client.crt"
+    assert certificate_ends(None) is certificate_ends(str(file)) is None
+    file.write_text("a token")
+    assert certificate_ends(str(file)) is None
+    file.write_bytes(TALOS.public_bytes(Encoding.PEM))
+    assert certificate_ends(str(file)) == NOW.replace(microsecond=0)
+
+
+def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
+    found = ahead()
+    check = HealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
+    snapshot = replace(found.poll.snapshot, health_checks=(check,))
+    poll = Poll(snapshot, found.poll.memory, found.poll.parameters)
+    text = said(replace(found, now=replace(found.now, poll=poll)))
+    assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
+
+
+@pytest.mark.thorough
+def test_active_run_is_noted_but_plan_stays_feasible() -> None:
+    """Check that `plan` notes an active run but stays feasible, because a new run would wait for the lock.
+
+    Only a Lease of another installation causes a refusal.
+    """
+    simulation = world("healthy")
+    supervised(simulation, 1)
+    found = ahead(simulation)
+    assert (found.result.exit, "is active" in said(found)) == (0, True)
+
+
+def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_status_is_stale() -> None:
+    """Check that `plan` marks its refusal as provisional when two machines are down and the state of a third is not yet
+    known.
+    """
+    found = ahead(world("too-late-nodes", 11))
+    assert (found.result.exit, "poll again" in said(found)) == (3, False)
+    machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
+    poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
+    text = said(replace(found, now=replace(found.now, poll=poll)))
+    assert "warning A run would poll again before refusing: some machines are not reported yet" in text
+
+
+def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
+    simulation = world("healthy")
+    lease = {"metadata": {"name": lease_name("homelab"), "namespace": "default"}, "spec": {"holderIdentity": "me"}}
+    simulation.create(LEASE, "default", {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", **lease})
+    found = of_cluster(ahead(simulation))
+    assert (found.exit, found.insights[0].rule) == (3, "fence")
+
+
+def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
+    found = of_cluster(ahead(scope="workers"))
+    assert [pool.name for pool in found.pools] == [WORKERS]
+    assert "until the whole control plane" in found.insights[0].what
+
+
+def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> None:
+    simulation = world("converged")
+    faults.power_loss(simulation, f"{WORKERS}-1")
+    simulation.advance(600)
+    found = of_cluster(ahead(simulation))
+    assert (found.exit, found.decision, len(found.insights)) == (3, "unhealthy", 1)
+    assert found.insights[0].what.startswith("unhealthy: Cluster default/homelab: nothing is outdated but")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("windows", "expected"),
+    [
+        ("01:00 1h", "info The rollout fits in the maintenance window Mon 05 Jan 01:00 – Mon 02:00 UTC"),
+        (
+            "00:00 80m",
+            "does not fit in the maintenance window Mon 05 Jan 00:00 – Mon 01:20 UTC, which is open for 36m",
+        ),
+        ("", ""),
+    ],
+    ids=["next", "open", "none"],
+)
+def test_plan_reports_whether_the_rollout_fits_in_the_maintenance_window(windows: str, expected: str) -> None:
+    """Check whether `plan` reports that a rollout of about 50 minutes, starting at 00:45, fits the
+    maintenance window.
+    """
+    found = said(ahead(next_roll(), windows=windows))
+    assert expected in found
+    assert ("maintenance window" in found) is bool(expected)
+
+
+def test_plan_says_rollout_may_not_fit_the_window_when_no_earlier_rollout_gives_an_estimate() -> None:
+    assert "may not fit in the maintenance window" in said(ahead(windows="sat 22:00 6h"))
+
+
+def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() -> None:
+    found = ahead(Person())
+    pools = tuple(replace(pool, pending="v9 is pending") for pool in found.poll.snapshot.pools)
+    poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))
+    later = said(replace(found, now=replace(found.now, poll=poll)))
+    assert [f"{pool}: v9 is pending" in later for pool in pools] == [True] * len(pools)
+
+
+@pytest.mark.parametrize("zone", ["Nowhere/Land", "Europe"])
+def test_window_in_an_unknown_time_zone_is_reported_as_not_checked(zone: str) -> None:
+    assert "not checked, a time zone is unknown" in said(ahead(windows=f"sat 22:00 6h {zone}"))

@@ -1,0 +1,58 @@
+"""`plan` warns when Argo would end the run before the rollout is done."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from guards.kube.access import WORKFLOW_TEMPLATE_KIND, Kind
+from guards.kube.ports import Object
+from guards.simulator.scenarios import WORKERS
+from tests.support.status.world import Person, parameters, reader
+from tests.workflows.plan.test_screens import next_roll
+from workflows.live.insight import Level
+from workflows.plan.ahead import Ahead, look_ahead
+from workflows.plan.concerns import concerns
+
+pytestmark = pytest.mark.thorough
+
+
+def warns(ahead: Ahead) -> bool:
+    return any(each.level is Level.WARNING and "argo.deadline" in each.impact for each in concerns(ahead))
+
+
+@pytest.mark.parametrize(("minutes", "expected"), [(30, True), (90, False)])
+def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(minutes: int, expected: bool) -> None:
+    """Check the deadline warning against an estimate from the previous rollout, which took about 50 minutes."""
+    ahead = look_ahead(reader(next_roll()), parameters())
+    assert warns(replace(ahead, deadline=timedelta(minutes=minutes))) is expected
+
+
+@pytest.mark.parametrize(
+    ("applied", "configured", "expected"),
+    [
+        (None, "48h", True),
+        (None, "72h", False),
+        ({"activeDeadlineSeconds": 48 * 3600}, "72h", True),
+        ({"activeDeadlineSeconds": 72 * 3600}, "48h", False),
+        ({}, "48h", True),
+        ({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True),
+    ],
+)
+def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_config_file(
+    applied: Object | None, configured: str, expected: bool
+) -> None:
+    """Check that `plan` prefers the installed WorkflowTemplate's deadline to the configured one, for a first rollout of
+    100 workers (about 50 hours on bare metal).
+    """
+
+    class Installed(Person):
+        def get(self, kind: Kind, namespace: str, name: str) -> Object:
+            if kind is WORKFLOW_TEMPLATE_KIND and applied is not None:
+                return {"spec": applied}
+            return super().get(kind, namespace, name)
+
+    simulation = Installed(seed=1, workers={WORKERS: 100})
+    simulation.change(WORKERS, config="2")
+    simulation.advance(5)
+    assert warns(look_ahead(reader(simulation), parameters(), deadline=configured)) is expected

@@ -1,0 +1,95 @@
+"""`plan` in enforce mode: previews of a commit, and the duration estimate."""
+
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+import yaml
+
+from guards.core.lease_state import Pace
+from guards.core.permits import Gate
+from tests.support.cli.fixtures import ROOT
+from tests.support.status.world import Person, parameters, reader
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, written
+from tests.workflows.plan.test_files import newer
+from workflows import template
+from workflows.live.mode import Mode
+from workflows.live.progress import Source, Usual, time_left
+from workflows.manifests.admission.objects import POLICY_FILE, files
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import of_cluster, of_files
+from workflows.plan.files import Files, read
+from workflows.plan.markdown import markdown
+from workflows.site import load
+
+SITE = load(ROOT / "rollout.yaml")
+GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(files(SITE)[POLICY_FILE])}"
+
+
+def change(folder: Path, before: str, after: dict[str, str]) -> Files:
+    committed(written(folder, KUSTOMIZED | {"lab/all.yaml": before}))
+    return read(str(written(folder, after)), "HEAD")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("before", "after"), [(True, True), (False, True), (True, False)])
+def test_plan_assumes_enforce_mode_only_if_the_gate_exists_both_before_and_after_the_commit(
+    tmp_path: Path, before: bool, after: bool
+) -> None:
+    found = of_files(change(tmp_path, GATED if before else CLUSTER, newer("workers", text=GATED if after else CLUSTER)))
+    assert found.clusters[0].enforced == (before and after)
+    assert ("--scope workers --watch" in "\n".join(markdown(found))) == (before and after)
+
+
+@pytest.mark.thorough
+def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_configures(tmp_path: Path) -> None:
+    workers, *_ = (each for each in CLUSTER.split("---\n") if "\nkind: MachineDeployment\n" in each)
+    text = "---\n".join([workers.replace("homelab-workers", "apps"), GATED, yaml.safe_dump(template.build(SITE))])
+    found = of_files(change(tmp_path, text, {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")}))
+    assert [p.name for p in found.clusters[0].pools] == ["homelab-cp", "homelab-workers", "apps", "homelab-storage"]
+    assert [each.level for each in found.insights] == ["info"]
+
+
+@pytest.mark.thorough
+def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_workers(tmp_path: Path) -> None:
+    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=Mode(enforce=True))
+    live.poller.observer.parameters = parameters(enforce="true")
+    plan = of_cluster(look_ahead(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
+    assert [(each.pool, each.rule) for each in plan.gate.pending] == [("homelab-workers", "")]
+    assert ["--scope workers" in command for each in plan.insights for command in each.commands] == [True]
+
+
+@pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
+def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_after_another(
+    gate: Gate | None, budget: str, turns: int
+) -> None:
+    world, turn = Person(cluster="homelab", workers={"a": 2, "b": 4}, enforce=True), timedelta(minutes=10)
+    for pool in ("homelab-cp", "a", "b"):
+        world.change(pool, config="2")
+    world.advance(60)
+    poll = reader(world).poll().poll
+    poll = replace(
+        poll, snapshot=replace(poll.snapshot, gate=gate), parameters=parameters(maxConcurrentUnavailable=budget)
+    )
+    usual = Usual(Pace(turn=turn, starting=turn, machines=3), Source.LAST_ROLL)
+    assert time_left(poll, {(pool.scope, pool.name): usual for pool in poll.pools}).time == turns * turn
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["gated", "watched"])
+def test_missing_argo_cd_sync_waves_are_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
+    tmp_path: Path, text: str, level: str
+) -> None:
+    text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")
+    found = change(tmp_path, text, newer("workers", text=text))
+    assert {each.level for each in found.objections if each.rule == "waves"} == {level}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("surge", "feasible"), [(0, True), (1, False)])
+def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int, feasible: bool) -> None:
+    text = GATED.replace("maxSurge: 0", f"maxSurge: {surge}")
+    found = of_files(change(tmp_path, GATED, newer("cp", text=text)))
+    suggested = any("capi-rollout submit" in command for each in found.insights for command in each.commands)
+    assert (found.exit == 0, suggested) == (feasible, feasible)

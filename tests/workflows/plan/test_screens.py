@@ -1,0 +1,72 @@
+"""Golden tests of the `plan` output at 80 columns.
+
+To rewrite the golden files: UPDATE_GOLDEN=1 python -m pytest tests/workflows/plan/test_screens.py
+"""
+
+import os
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from tests.support.status.ended import ended
+from tests.support.status.world import Person, parameters, reader, world
+from tests.workflows.status.test_screens import watched
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import Plan, of_cluster
+from workflows.plan.markdown import markdown
+from workflows.plan.screen import screen
+
+GOLDEN = Path(__file__).parent / "golden"
+UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
+
+
+def next_roll() -> Person:
+    """Return a cluster with a pending rollout, after an earlier run has recorded how long a machine takes."""
+    with TemporaryDirectory() as folder:
+        simulation = ended("healthy", Path(folder))
+    for pool in (CONTROL_PLANE, WORKERS):
+        simulation.change(pool, version="v1.35.2")
+    return simulation
+
+
+def workers_first() -> Person:
+    simulation = world("converged")
+    simulation.change(WORKERS, version="v1.36.0")
+    return simulation
+
+
+SITUATIONS: dict[str, Callable[[], Person]] = {
+    "at-rest": partial(world, "converged"),
+    "first-roll": partial(world, "healthy"),
+    "next-roll": next_roll,
+    "under-way": partial(watched, "thirteen", 40),
+    "refused": partial(world, "refusal", 3),
+    "workers-first": workers_first,
+}
+
+
+def planned(simulation: Person, **changes: str) -> Plan:
+    return of_cluster(look_ahead(reader(simulation), parameters(**changes)))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", SITUATIONS)
+def test_plan_output_matches_golden_file(name: str) -> None:
+    plan = planned(SITUATIONS[name]())
+    lines = [*(line for line, _ in screen(plan, 80)), "", f"exit {plan.exit}, as Markdown:", *markdown(plan), ""]
+    text = "\n".join(lines)
+    path = GOLDEN / f"{name}.txt"
+    if UPDATE:
+        path.write_text(text, encoding="utf-8")
+    assert path.exists(), f"{path} is missing; write it with UPDATE_GOLDEN=1 and read it"
+    assert text == path.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("width", [60, 80, 140])
+def test_plan_output_fits_the_screen_width_except_for_kubectl_commands(width: int) -> None:
+    lines = [line for line, _ in screen(planned(world("refusal", 3)), width)]
+    assert [line for line in lines if len(line) > width and not line.startswith("    kubectl ")] == []

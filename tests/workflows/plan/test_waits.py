@@ -1,0 +1,79 @@
+"""`plan --git` lists what the run would wait for, and refuses windows that leave no time."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.support.checks.config import METAL, POOL, query
+from tests.support.verify.trees import CLUSTER
+from tests.workflows.plan.test_enforced import GATED, change
+from tests.workflows.plan.test_files import newer
+from workflows import template
+from workflows.plan.document import Commits, of_files
+from workflows.site import load
+
+pytestmark = pytest.mark.thorough
+
+SLOW = query("ceph") | {"stableFor": "2h"}
+
+
+def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:
+    clusters = [{"name": "homelab", "infrastructure": METAL} | (cluster or {})]
+    document = {"image": {"tag": "1"}, "enforce": True, "clusters": clusters} | settings
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(document))
+    exported = yaml.safe_dump(template.build(load(folder / "rollout.yaml")))
+    text = f"{GATED if document['enforce'] else CLUSTER}---\n{exported}"
+    return of_files(change(folder / "tree", text, newer(pool, text=text)))
+
+
+def by_rule(found: Commits) -> dict[str, str]:
+    return {each.rule: each.what for each in found.insights if each.rule}
+
+
+def test_plan_lists_windows_soak_times_approvals_health_checks_and_hooks(tmp_path: Path) -> None:
+    hooks = {"beforeMachine": [{"name": "snapshot", "templateRef": {"name": "backups", "template": "run"}}]}
+    stops = {"afterFirstMachine": True}
+    found = planned(tmp_path, soak="10m", approval=stops, windows=["sat 22:00 6h"], checks=[SLOW], hooks=hooks)
+    assert by_rule(found) == {
+        "window": "homelab: windows: sat 22:00 6h; the longest lasts 6h, which leaves 3h57m20s for a replacement",
+        "soak": "homelab: Soak times add 40m (after each machine: homelab-workers 10m)",
+        "approval": "homelab: The run stops after the first machine of homelab-workers",
+        "check": "homelab: checks that must pass before each machine: ceph for 2h",
+    }
+    assert "homelab: hooks: beforeMachine snapshot" in [each.what for each in found.insights]
+    assert {each.level for each in found.insights} == {"info"}
+
+
+@pytest.mark.parametrize(
+    ("windows", "level"),
+    [
+        (["sat 22:00 2h2m40s"], "error"),
+        (["sat 22:00 2h3m"], "warning"),
+        (["sat 22:00 2h", "sun 00:00 2h"], "info"),
+    ],
+)
+def test_plan_fails_if_a_maintenance_window_is_too_short_for_a_health_check_to_become_stable(
+    windows: list[str], level: str, tmp_path: Path
+) -> None:
+    found = planned(tmp_path, windows=windows, checks=[SLOW])
+    assert [each.level for each in found.insights if "window" in each.rule] == [level]
+    assert (found.exit, found.clusters[0].exit) == ((3, 3) if level == "error" else (0, 0))
+
+
+@pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
+def test_plan_fails_if_the_maintenance_window_is_too_short_for_the_health_check_of_a_changed_pool(
+    pool: str, code: int, tmp_path: Path
+) -> None:
+    cluster = {"workers": [POOL | {"name": "homelab-storage", "checks": [SLOW]}]}
+    assert planned(tmp_path, cluster, pool, windows=["sat 22:00 2h"]).exit == code
+
+
+def test_too_short_maintenance_window_does_not_make_plan_infeasible_in_watch_mode(tmp_path: Path) -> None:
+    found = planned(tmp_path, enforce=False, windows=["sat 22:00 30s"])
+    assert (found.exit, by_rule(found)) == (0, {"window": "homelab: windows: sat 22:00 30s"})
+
+
+def test_plan_warns_that_it_cannot_predict_delays_if_the_repository_lacks_the_workflow_template(tmp_path: Path) -> None:
+    found = of_files(change(tmp_path, GATED, newer("workers", text=GATED)))
+    assert ["not checked" in each.what for each in found.insights if each.level == "warning"] == [True]

@@ -1,0 +1,134 @@
+"""The key `storage`, and what its entries add to the exported manifests and to `plan`."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from guards.flags import read_parameters
+from guards.shared.check_specs import decode
+from guards.shared.hooks import Phase, hooks_of
+from guards.shared.storage import Disks, Entry, StorageKind, parse_storage
+from guards.shared.workload_access import KUBECONFIGS, storage_secret
+from guards.storage.profile import patience, profile_of
+from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
+from tests.workflows.plan.test_waits import planned
+from workflows import Site, SiteError, Storage
+from workflows.manifests import checks
+from workflows.manifests.run_defaults import site_values
+from workflows.plan.markdown import markdown
+from workflows.plan.screen import screen
+from workflows.site.storage import entries_of
+
+ROOK, POSTGRES = {"kind": "rook", "disks": "wiped"}, {"kind": "cloudnativepg", "disks": "wiped"}
+EVERY = [{"kind": str(kind), "disks": str(disks)} for kind in StorageKind for disks in Disks]
+
+
+def site_with(*storage: dict, clusters: tuple[dict, ...] = ({},), **more: object) -> Site:
+    provider = {
+        "infrastructure": {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+    }
+    listed = [provider | {"name": f"c{number}"} | own for number, own in enumerate(clusters)]
+    image = {"name": "registry.example.org/guards", "tag": "1"}
+    return Site.model_validate({"image": image, "enforce": True, "storage": storage, "clusters": listed} | more)
+
+
+def secrets_of(template: dict, container: dict) -> set[str]:
+    mounted = {each["name"] for each in container["volumeMounts"]}
+    return {each["secret"]["secretName"] for each in template["volumes"] if each["name"] in mounted - {"tmp"}}
+
+
+@pytest.mark.parametrize(
+    ("changes", "error"),
+    [
+        ({"storage": [{"kind": "rook"}]}, "disks is missing and has no default; expected wiped if .* or kept if"),
+        ({"storage": [ROOK | {"disks": True}]}, "disks"),
+        ({"storage": [ROOK | {"disks": "wipe"}]}, "expected wiped if"),
+        ({"storage": [ROOK | {"kind": "ceph"}]}, "one of rook, longhorn, cloudnativepg"),
+        ({"storage": [ROOK | {"grace": "0s"}]}, "expected 10s to 12h"),
+        ({"storage": [ROOK, ROOK | {"namespace": "rook-ceph", "disks": "kept"}]}, "rook is listed more than once"),
+        ({"storage": [POSTGRES, POSTGRES | {"namespace": "db"}]}, "for all namespaces and for db"),
+        ({"storage": [ROOK], "enforce": False}, "storage: needs enforce: true"),
+        ({"storage": [ROOK], "hooks": {"afterMachine": [NOTIFY | {"name": "storage-rook"}]}}, "rename the hook"),
+    ],
+)
+def test_mistake_is_explained(tmp_path: Path, changes: dict, error: str) -> None:
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(yaml.safe_load(EXAMPLE.read_text()) | changes))
+    with pytest.raises(SiteError, match=error):
+        Site.load(tmp_path / "rollout.yaml")
+
+
+def test_entry_of_a_cluster_replaces_the_one_for_the_same_namespace_and_watch_mode_gets_none() -> None:
+    own = [ROOK | {"disks": "kept", "grace": "1m"}, ROOK | {"namespace": "second"}]
+    site = site_with(ROOK, clusters=({}, {"storage": own}, {"enforce": False}))
+    assert [entries_of(site, each) for each in site.clusters] == [
+        (Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300),),
+        (Entry(StorageKind.ROOK, Disks.KEPT, "rook-ceph", 60), Entry(StorageKind.ROOK, Disks.WIPED, "second", 300)),
+        (),
+    ]
+    assert site.own_parameters(site.clusters[2]) == {}
+    assert [hook.name for hook in site.hooks_in(Phase.AFTER_MACHINE)] == ["storage-rook", "storage-rook-second"]
+    ends = [hooks_of(site.own_parameters(each)["hooks"], Phase.AFTER_ROLLOUT, ()) for each in site.enforced]
+    assert ends == [(), ("storage-rook",)]
+
+
+def test_entry_can_be_given_in_python() -> None:
+    given = dict(site_with()) | {"storage": [Storage(kind="rook", disks="wiped")]}
+    assert by_name(Site(**given)) == by_name(site_with(ROOK)) != {}
+
+
+def test_long_namespaces_give_distinct_names_that_fit_a_hook() -> None:
+    site = site_with(*(ROOK | {"namespace": "n" * 62 + last} for last in "ab"))
+    assert len({hook.name for hook in site.hooks_in(Phase.BEFORE_MACHINE)}) == 2
+
+
+@pytest.mark.parametrize("given", EVERY, ids=lambda each: "-".join(each.values()))
+def test_run_gets_the_entry_with_its_checks_steps_and_waivers_from_the_exported_settings(given: dict) -> None:
+    site = site_with(given)
+    (entry,) = entries_of(site, site.clusters[0])
+    profile, run = profile_of(entry), read_parameters({"clusterName": "c0", "siteValues": site_values(site)})
+    assert (parse_storage(run.storage), run.waive) == ((entry,), profile.waivers)
+    assert [(each.name, each.source) for each in decode(run.checks)] == [
+        (f"{entry.name}/{each.name}", each.source) for each in profile.checks
+    ]
+    assert [phase for phase in Phase if hooks_of(run.hooks, phase, ["control-plane"])] == list(profile.steps)
+    assert checks.secrets(site) == [KUBECONFIGS]
+
+
+@pytest.mark.parametrize("given", EVERY, ids=lambda each: "-".join(each.values()))
+def test_only_a_step_that_changes_something_gets_that_kubeconfig_and_it_is_verified_beforehand(given: dict) -> None:
+    site = site_with(given)
+    (entry,) = entries_of(site, site.clusters[0])
+    profile, templates, changer = profile_of(entry), by_name(site), storage_secret(entry.kind)
+    for phase, step in profile.steps.items():
+        template = templates[phase.template_of(entry.name)]
+        assert secrets_of(template, template["container"]) == {KUBECONFIGS, *([changer] if step.changes else [])}
+        assert template["container"]["image"] == site.image.reference
+        assert template["activeDeadlineSeconds"] > patience(entry, phase)
+        assert all(each["secret"]["optional"] for each in template["volumes"] if "secret" in each)
+    before = templates[Phase.BEFORE_MACHINE.template_of(entry.name)]
+    containers = (before["container"], *before.get("initContainers", ()))
+    assert any(changer in secrets_of(before, each) for each in containers) == profile.changes_anything
+
+
+def test_storage_steps_follow_the_users_hooks_and_leave_them_their_only_result() -> None:
+    confirm = {"name": "confirm", "templateRef": {"name": "ops", "template": "x"}, "inputs": ["prepared"]}
+    templates = by_name(site_with(ROOK, hooks={"beforeMachine": [NOTIFY], "afterMachine": [confirm]}))
+    order = [[step["name"] for (step,) in templates[name]["steps"]] for name in ("before-machine", "after-machine")]
+    assert order == [["notify", "storage-rook"], ["confirm", "storage-rook"]]
+
+
+@pytest.mark.thorough
+def test_plan_shows_the_expansion_in_every_form(tmp_path: Path) -> None:
+    found = planned(tmp_path, storage=[ROOK])
+    forms = found.model_dump_json(), " ".join(markdown(found)), " ".join(line for line, _ in screen(found, 999))
+    tested = profile_of(Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).tested
+    for text in (
+        f"storage-rook: namespace rook-ceph, disks wiped, copies are discarded after 5m; {tested}",
+        "storage-rook: checks: storage-rook/",
+        "storage-rook: steps: beforeMachine: ",
+        "storage-rook: waivers: disruption-budget/rook-ceph/",
+        "storage-rook: permissions to read: list cephclusters.ceph.rook.io",
+        "pods/exec in rook-ceph (amounts to admin)",
+    ):
+        assert all(text in form for form in forms), text

@@ -1,0 +1,38 @@
+"""Tests of the `status`, `explain` and `rehearse` commands with the community Talos control-plane provider."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.status.world import reader, world
+from workflows.live.document import document
+from workflows.rehearse.blueprint import of_site
+from workflows.rehearse.own import Settings, commit_play
+from workflows.rehearse.play import perform
+from workflows.site import load
+from workflows.status.explain import explanation
+
+
+@pytest.mark.parametrize(("rule", "cause"), [("quorum-hold", "1 healthy members of 2"), ("unserved-hook", "provider")])
+def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a_deletion(
+    rule: str, cause: str
+) -> None:
+    now = reader(world(rule, 10)).poll()
+    (insight,) = (each for each in document(now).insights if each.rule == rule)
+    assert (insight.level, "homelab-cp-1" in insight.what, cause in insight.what) == ("warning", True, True)
+    text, commands = explanation(now)
+    assert (text.startswith("homelab-cp-1 "), f"[{rule}]" in text, insight.what.endswith(commands[0])) == (
+        True,
+        True,
+        True,
+    )
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("provider", ["talos", "talos-community"])
+def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> None:
+    site = load(Path(__file__).parents[3] / "rollout.yaml").model_copy(update={"control_plane_provider": provider})
+    blueprint, _ = of_site(site, site.clusters[0])
+    rehearsal = perform(commit_play(blueprint, [], blueprint.control_plane.name, Settings({}, 0, "v1beta2"), []))
+    assert (rehearsal.enforce, rehearsal.exit) == (True, 0)
+    assert any("[drain]" in line.text for line in rehearsal.lines) == (provider == "talos-community")
