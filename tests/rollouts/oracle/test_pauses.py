@@ -1,0 +1,73 @@
+"""Tests in which the run's process freezes between a poll and a remediation action while the cluster changes (F-C4,
+F-D2, F-D5).
+"""
+
+from collections.abc import Iterator
+
+import pytest
+
+from guards.simulator import faults
+from tests.rollouts.oracle.processes import Stage, play
+from tests.rollouts.oracle.scenes import IMPATIENT, Scene, undisturbed
+from tests.rollouts.oracle.test_less_evidence import ACTS
+
+acting = pytest.mark.parametrize("name", ["worker", pytest.param("control plane", marks=pytest.mark.deep)])
+ROUND = 30
+"""The number of requests that lead up to a remediation action: connection, Talos queries, poll and Lease."""
+
+
+def requests(scene: Scene, deep: bool) -> Iterator[int]:
+    """Yield the numbers of the API requests before which to freeze the process: all that lead up to any remediation
+    action if `deep`, otherwise two that lead up to the first.
+    """
+    acts = [request for _, request in undisturbed(scene)[1].acted]
+    yield from (n for act in acts for n in range(act - ROUND, act)) if deep else (acts[0] - n for n in (ROUND, 1))
+
+
+def a_neighbour_dies(stage: Stage) -> None:
+    """Power off a serving machine of the pool being rolled out, the only one with a generation above 1."""
+    pool = next(pool for pool in stage.simulation.pools() if pool.generation > 1)
+    faults.power_loss(stage.simulation, next(m.name for m in stage.simulation.machines(pool) if m.serving))
+    stage.simulation.advance(15)
+
+
+@pytest.mark.thorough
+@acting
+def test_run_whose_process_was_paused_does_not_remediate_based_on_data_read_before_the_pause(
+    name: str, deep: bool
+) -> None:
+    for request in requests(ACTS[name], deep):
+        judge, run = ACTS[name].play(pause=(request, a_neighbour_dies))
+        assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
+
+
+@pytest.mark.thorough
+def test_safety_checker_flags_a_reboot_that_is_sent_although_another_machine_has_just_died() -> None:
+    """Check that the oracle flags a reboot sent just after a peer machine died.
+
+    No client can close this race (F-G10), so it is the positive control for the process-freeze test.
+    """
+    _, request = undisturbed(ACTS["worker"])[1].acted[0]
+    judge, _ = ACTS["worker"].play(pause=(request, a_neighbour_dies))
+    assert [offence.split()[0] for offence in judge.offences] == ["S-1"]
+
+
+@pytest.mark.thorough
+@acting
+def test_run_that_wakes_up_from_a_freeze_does_not_remediate_if_another_run_has_taken_the_lease(
+    name: str, deep: bool
+) -> None:
+    """While the process is frozen, its Workflow ends and another run takes the Lease, remediates and finishes."""
+    for request in requests(ACTS[name], deep):
+        done: list[int] = []
+
+        def succeed(first: Stage, done: list[int] = done) -> None:
+            first.ended()
+            first.simulation.advance(70)
+            assert first.judge is not None
+            play(Stage(first.simulation, first.talos, "successor", first.judge), IMPATIENT | {"maxRemediations": "2"})
+            done.append(len(first.judge.acts))
+
+        judge, run = ACTS[name].play(pause=(request, succeed))
+        assert done[0] > 0
+        assert (len(judge.acts), judge.offences) == (done[0], []), f"woken before request {request}: {run.sentence}"

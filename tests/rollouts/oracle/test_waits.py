@@ -1,0 +1,104 @@
+"""Tests that soak times, health checks, approvals and maintenance windows are all honoured under random events.
+
+The test id contains the seed.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.rollouts.oracle.waits import Event, Rollout, Scenario, generate
+
+pytestmark = pytest.mark.thorough
+
+QUICK = (0, 7, 9, 12)
+SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for seed in range(49)]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_random_rollout_honours_soak_time_health_checks_approvals_and_windows(seed: int) -> None:
+    scenario = generate(seed)
+    assert Rollout(scenario).play() == {}, scenario
+
+
+SMALL = Scenario(changed=("a",))
+SINGLE = Scenario(changed=("b",))
+BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100),))
+
+
+@pytest.mark.parametrize(
+    ("invariant", "scenario", "weaker"),
+    [
+        ("soak", replace(SMALL, soak=60), {"soak": 50}),
+        ("check", replace(SMALL, stable_for=60), {"stable_for": 50}),
+        ("approval", replace(SMALL, after_first=True), {"after_first": False}),
+        ("approval", replace(SINGLE, before_workers=True), {"before_workers": False}),
+        ("window", replace(SINGLE, window=(30, 20)), {"window": None}),
+        ("success", replace(SINGLE, stable_for=60), {"stable_for": 0}),
+        ("finishes", SINGLE, {"window": (0, 1)}),
+    ],
+)
+def test_safety_checker_detects_a_run_that_does_not_wait_as_long_as_its_config_requires(
+    invariant: str, scenario: Scenario, weaker: dict
+) -> None:
+    assert invariant in Rollout(scenario, replace(scenario, **weaker)).play()
+
+
+@pytest.mark.parametrize(
+    ("invariant", "scenario", "parameters"),
+    [
+        ("success", SINGLE, {"scope": "control-plane"}),
+        ("repair", BROKEN, {"repairAfter": "1h"}),
+        ("page", SINGLE, {"stuckAfter": "5s", "pollInterval": "5s"}),
+        ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
+    ],
+)
+def test_safety_checker_reports_a_violation_for_a_deliberately_misconfigured_run(
+    invariant: str, scenario: Scenario, parameters: dict
+) -> None:
+    assert invariant in Rollout(scenario, **parameters).play()
+
+
+@pytest.mark.parametrize("what", ["commit", "revert"])
+def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
+    scenario = Scenario(changed=("cp",), soak=150, events=(Event(what, 1, 90, "cp"),))
+    assert Rollout(scenario).play() == {}
+
+
+@pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
+@pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
+def test_next_run_completes_a_rollout_that_was_stopped_before_its_last_soak_or_health_check_ended(
+    wait: dict, delay: int
+) -> None:
+    rollout = Rollout(replace(SINGLE, events=(Event("stop", 1, delay),), **wait))
+    assert rollout.play() == {}
+    assert [run.exit for run in rollout.runs] == [None, 0]
+    rollout.advance(60)
+    before = rollout.seconds
+    rollout.run(**rollout.parameters).succeeded()
+    assert rollout.seconds == before, "nothing is left for a third run"
+
+
+@pytest.mark.parametrize(("minutes", "fits"), [(12, False), (20, True)])
+def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_and_its_health_check(
+    minutes: int, fits: bool
+) -> None:
+    """Check that a maintenance window must fit the health check's stable time plus one replacement.
+
+    Without timing history, a replacement is assumed to take the 5-minute timeout plus 40 s.
+    """
+    rollout = Rollout(replace(SINGLE, stable_for=420, window=(1, minutes), held_for=0))
+    run = rollout.run(3600, **rollout.parameters)
+    run.succeeded() if fits else run.refused("no-window")
+    assert len(rollout.grants) == fits
+
+
+def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_plane_rollout() -> None:
+    """Check that a resumed run does not repeat the control plane's health checks, which would use up each maintenance
+    window before any worker is replaced.
+    """
+    rollout = Rollout(Scenario(changed=("cp", "b"), stable_for=200, check_pool="cp", before_workers=True))
+    run = rollout.run(**rollout.parameters)
+    resumed = rollout.seconds
+    run.resume().succeeded()
+    assert rollout.grants[-1].at - resumed < 200

@@ -1,0 +1,96 @@
+"""Simulate seeded clusters with replicated data. One seed prints its timeline; a range prints one line per failure."""
+
+import argparse
+import gc
+import re
+import sys
+import time
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from multiprocessing import Pool
+from pprint import pformat
+
+from tests.rollouts.replicated.driver import simulate
+from tests.rollouts.replicated.model import judge
+from tests.rollouts.replicated.repository import flaw_of
+from tests.rollouts.replicated.scenario import Scenario, draw
+from tests.rollouts.replicated.trace import clock, timeline
+
+REMEDY = re.compile(r"capi-rollout (gate )?\w+|argo resume|nudge|delete-machine|delete machine|patch|^repair (?=\S+$)")
+Outcome = tuple[str, dict[str, set[str]], float]
+"""A seed's line if it fails, the names under which it is counted by the title of their table, and its CPU seconds."""
+
+
+def show(scenario: Scenario, full_log: bool) -> bool:
+    world = simulate(scenario)
+    print(pformat(scenario, width=120), timeline(world, full_log=full_log), sep="\n")
+    return all(finding.excuse for finding in judge(world.history))
+
+
+def outcome(scenario: Scenario) -> Outcome:
+    began = time.process_time()
+    world = simulate(scenario)
+    findings = judge(world.history)
+    found = [finding for finding in findings if not finding.excuse]
+    kinds = list(dict.fromkeys(finding.kind for finding in found))
+    line = (
+        f"{scenario.seed}: {', '.join(kinds)}; {clock(found[0].at)} {found[0].text.splitlines()[0][:240]}"
+        if found
+        else ""
+    )
+    flaws = {f"spec {flaw}" for each in world.recorder.specs if (flaw := flaw_of(each))}
+    counts = {
+        "option": set(scenario.options()),
+        "disturbance": set(world.disturber.injected) | flaws,
+        "remedy": {match[0] if (match := REMEDY.search(name)) else name for name in world.operator.remedies},
+        "excuse": {f"{finding.kind}: {finding.excuse}" for finding in findings if finding.excuse},
+        "violation": set(kinds),
+    }
+    return line, counts, time.process_time() - began
+
+
+def summarize(outcomes: Iterable[Outcome]) -> bool:
+    tables, failures, seconds = defaultdict(Counter), 0, []
+    for line, counts, cpu in outcomes:
+        seconds.append(cpu)
+        for title, found in counts.items():
+            tables[title].update(found)
+        if line:
+            failures += 1
+            print(line, flush=True)
+    for title, table in tables.items():
+        print(f"\nSeeds by {title}:", *(f"{count:>5} {name}" for name, count in table.most_common()), sep="\n")
+    print(f"\n{failures} of {len(seconds)} seeds fail; {sum(seconds) / len(seconds):.2f} CPU seconds per seed")
+    return failures == 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m tests.rollouts.replicated", description=__doc__)
+    parser.add_argument("first", type=int, help="the first seed")
+    parser.add_argument("last", type=int, nargs="?", help="the last seed, inclusive")
+    parser.add_argument("--jobs", type=int, default=1, metavar="N", help="the number of processes")
+    parser.add_argument("--undisturbed", action="store_true", help="leave out the disturbances")
+    parser.add_argument("--log", action="store_true", help="include every log line of the runs in the timeline")
+    arguments = parser.parse_args()
+    last = arguments.first if arguments.last is None else arguments.last
+    if last < arguments.first:
+        parser.error("the last seed is lower than the first")
+    if arguments.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    scenarios = [draw(seed) for seed in range(arguments.first, last + 1)]
+    if arguments.undisturbed:
+        scenarios = [scenario.undisturbed() for scenario in scenarios]
+    gc.freeze()
+    gc.set_threshold(50_000)
+    if len(scenarios) == 1:
+        passed = show(scenarios[0], arguments.log)
+    elif arguments.jobs == 1:
+        passed = summarize(map(outcome, scenarios))
+    else:
+        with Pool(arguments.jobs) as pool:
+            passed = summarize(pool.imap(outcome, scenarios))
+    return 0 if passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

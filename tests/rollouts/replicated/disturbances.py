@@ -1,0 +1,343 @@
+"""Inject a scenario's disturbances (faults, commits, Argo commands) when the events that trigger them occur."""
+
+from collections import Counter
+from collections.abc import Callable
+from random import Random
+
+from guards.simulator import faults, lifecycle
+from guards.simulator.records import MachineRecord, Pool
+from tests.rollouts.replicated.cluster import Workflow
+from tests.rollouts.replicated.recorder import Recorder
+from tests.rollouts.replicated.repository import Repository, flaw_of
+from tests.rollouts.replicated.scenario import Disturbance
+from tests.rollouts.replicated.terminal import Terminal
+from tests.support.driver import Killed
+from tests.support.hooks.argo import AFTER, BEFORE, Call
+from tests.support.simulator import extra_faults
+
+CLUSTER = "--cluster homelab"
+
+
+class Disturber:
+    """The injector of a scenario's disturbances: machine faults, commits and Argo commands.
+
+    Each kind of disturbance is a method that returns a description of what it did, or None if it found no target.
+    """
+
+    def __init__(self, recorder: Recorder, repository: Repository, terminal: Terminal) -> None:
+        self.recorder, self.cluster = recorder, recorder.cluster
+        self._repository, self._terminal = repository, terminal
+        self.stopped = False
+        """Set when the faults stop: no further disturbance begins."""
+        self.under_way = 0
+        """The number of disturbances that are about to begin or to end."""
+        self.injected: list[str] = []
+        self.last_event = 0.0
+        self._failing: list[str] = []
+        self._broken_hook: str | None = None
+        """The machine whose `afterMachine` hook never succeeds. Empty for the next machine."""
+        self._seen: Counter[str] = Counter()
+        self._patch = 1
+        self.cluster.listeners.append(self._on_anchor)
+        self.cluster.hook_succeeds = self._hook_succeeds
+
+    def _on_anchor(self, anchor: str) -> None:
+        self._seen[anchor] += 1
+        for disturbance in () if self.stopped else self.cluster.scenario.disturbances:
+            if (disturbance.anchor, disturbance.occurrence) == (anchor, self._seen[anchor]):
+                self._later(disturbance.delay, lambda each=disturbance: self._apply(each))
+
+    def _apply(self, disturbance: Disturbance) -> str | None:
+        description = getattr(self, disturbance.kind.replace("-", "_"))(Random(disturbance.seed))
+        self.injected += [disturbance.kind] if description else []
+        return description
+
+    def _later(self, seconds: float, action: Callable[[], str | None]) -> None:
+        def act() -> None:
+            self.under_way -= 1
+            self._report(action())
+
+        self.under_way += 1
+        self.cluster.after(seconds, act)
+
+    def _report(self, description: str | None) -> None:
+        if description:
+            self.last_event = self.cluster.seconds
+            self.recorder.note(f"disturbance: {description}")
+            self.recorder.observe()
+
+    # Machines
+
+    def _machine(self, random: Random, suits: Callable[[MachineRecord], bool] = bool) -> MachineRecord | None:
+        """Pick a healthy machine of a gated pool, preferably an outdated one."""
+        known = self.recorder.history.states[-1].machines
+        healthy = [m for m in self.cluster.machines() if m.serving and m.booted and m.name in known]
+        healthy = [
+            m for m in healthy if not (known[m.name].faulted or known[m.name].updating or known[m.name].bad_spec)
+        ]
+        healthy = [m for m in healthy if m.pool.name != self.cluster.scenario.exempt and suits(m)]
+        return random.choices(healthy, [1 if m.up_to_date else 3 for m in healthy])[0] if healthy else None
+
+    def _spares_quorum(self, machine: MachineRecord) -> bool:
+        """Return whether the machine is a worker, or all other etcd members are in service."""
+        state, pool = self.recorder.history.states[-1], machine.pool
+        whole = not state.shortfall(pool.name) and self.cluster.down_now("control-plane") <= 0
+        return pool is not self.cluster.control_plane or whole
+
+    def _spares_data(self, machine: MachineRecord) -> bool:
+        volumes = self.recorder.history.states[-1].volumes
+        elsewhere = all(any(copy.complete and copy.host != machine.name for copy in each) for each in volumes)
+        return elsewhere and self._spares_quorum(machine)
+
+    def _impair(self, machine: MachineRecord, seconds: float, fault: str, restore) -> str:
+        def end() -> str | None:
+            self.recorder.faulted.discard(machine.name)
+            if machine.deleted is not None:
+                return None
+            if not machine.away and machine.boots == boots:  # an in-place update may have rebooted it
+                restore(self.cluster, machine.name)
+            self.cluster.poke(machine.pool)
+            return f"end of {fault} on {machine.name}"
+
+        boots = machine.boots
+        self.recorder.faulted.add(machine.name)
+        self._later(seconds, end)
+        return f"{fault} on {machine.name} for {seconds:.0f}s"
+
+    def _delete(self, machine: MachineRecord) -> None:
+        self.recorder.deleted_by_hand.add(machine.name)
+        faults.delete(self.cluster, machine.name)
+
+    def pressure(self, random: Random) -> str | None:
+        if machine := self._machine(random):
+            extra_faults.pressure(self.cluster, machine.name, True)
+            return self._impair(
+                machine, random.uniform(20, 500), "pressure", lambda *at: extra_faults.pressure(*at, False)
+            )
+        return None
+
+    def reboot(self, random: Random) -> str | None:
+        if machine := self._machine(random, self._spares_quorum):
+            seconds = random.uniform(10, 0.6 * self.cluster.scenario.settings.repair_after)
+            self.cluster.plan(machine.name, reboot=seconds)
+            lifecycle.reboot(self.cluster, machine)
+            return self._impair(machine, seconds + machine.plan.ready + 1, "reboot", lambda *_: None)
+        return None
+
+    def outage(self, random: Random) -> str | None:
+        if machine := self._machine(random, self._spares_quorum):
+            fault = random.choice((faults.not_ready, faults.not_ready, faults.power_loss))
+            fault(self.cluster, machine.name)
+            seconds = self.cluster.scenario.settings.repair_after + random.uniform(60, 200)
+            return self._impair(machine, seconds, fault.__name__, extra_faults.recover)
+        return None
+
+    def blip(self, random: Random) -> str | None:
+        if machine := self._machine(random):
+            faults.not_ready(self.cluster, machine.name)
+            return self._impair(machine, random.uniform(3, 25), "kubelet restart", extra_faults.recover)
+        return None
+
+    def dead_machine(self, random: Random) -> str | None:
+        if machine := self._machine(random, self._spares_quorum):
+            fault = random.choice((faults.not_ready, faults.power_loss))
+            fault(self.cluster, machine.name)
+            self.recorder.faulted.add(machine.name)
+            return f"permanent {fault.__name__} on {machine.name}"
+        return None
+
+    def delete(self, random: Random) -> str | None:
+        if machine := self._machine(random, self._spares_data):
+            self._delete(machine)
+            return f"manual delete of {machine.name}"
+        return None
+
+    def health_check(self, random: Random) -> str | None:
+        """Let a Node fail, and a MachineHealthCheck delete its Machine. It skips the workers of old MachineSets."""
+        machine = self._machine(random, lambda m: self._spares_data(m) and (m.up_to_date or m.pool.name == "cp"))
+        if machine:
+            faults.not_ready(self.cluster, machine.name)
+            self._remediate(machine, random.uniform(30, 150))
+        return machine and f"{machine.name} fails its MachineHealthCheck"
+
+    def lost_host(self, random: Random) -> str | None:
+        """Let a server die for good. Usually its Machine is then deleted, and the successor finds no host."""
+        if machine := self._machine(random, self._spares_data):
+            faults.power_loss(self.cluster, machine.name)
+            machine.server = ""
+            self.recorder.faulted.add(machine.name)
+            if random.random() < 0.7:
+                self._remediate(machine, random.uniform(60, 150))
+        return machine and f"the host of {machine.name} is lost"
+
+    def failed_wipe(self, random: Random) -> str | None:
+        """Let the server of an outdated machine work until the machine is deleted, and never return."""
+        if machine := self._machine(random, lambda m: not m.up_to_date):
+            self.cluster.once(lambda: machine.deleted is not None, lambda: setattr(machine, "server", ""))
+        return machine and f"the host of {machine.name} will not return"
+
+    def _remediate(self, machine: MachineRecord, seconds: float) -> None:
+        def delete() -> str | None:
+            others = [m for m in self.cluster.machines(machine.pool) if m is not machine]
+            if machine.deleted or (machine.pool.name == "cp" and not all(m.serving for m in others)):
+                return None
+            self._delete(machine)
+            return f"remediation deletes {machine.name}"
+
+        self.recorder.faulted.add(machine.name)
+        self._later(seconds, delete)
+
+    def broken_source(self, _: Random) -> str | None:
+        self.recorder.source_broken = self.cluster.scenario.copies > 0
+        return "the check fails from now on" if self.recorder.source_broken else None
+
+    # Hooks
+
+    def failing_hook(self, random: Random) -> str:
+        self._failing.append(random.choice((BEFORE, AFTER)))
+        return f"the next {self._failing[-1]} hook fails"
+
+    def broken_hook(self, _: Random) -> str:
+        self._broken_hook = self._broken_hook or ""
+        return f"the next machine's {AFTER} hook fails every time"
+
+    def _hook_succeeds(self, call: Call) -> bool:
+        if call.phase in self._failing:
+            self._failing.remove(call.phase)
+            self._report(f"{call.phase} fails once for {call.machine}")
+            return False
+        if call.phase == AFTER and self._broken_hook in ("", call.machine):
+            self._broken_hook = call.machine
+            return False
+        return True
+
+    # Commits
+
+    def _pool(self, random: Random) -> Pool:
+        pools = [pool for pool in self.cluster.pools() if pool.name != self.cluster.scenario.exempt]
+        return random.choices(pools, [3 if pool.name == "a" else 1 for pool in pools])[0]
+
+    def config(self, random: Random) -> str:
+        pool = self._pool(random)
+        self._repository.commit(pool.name)
+        return f"configuration commit to {pool.name}"
+
+    def version(self, random: Random) -> str:
+        """Upgrade the control plane's Kubernetes version, and sometimes the workers' version just
+        before or after it.
+        """
+        self._patch += 1
+        version = f"v1.35.{self._patch}"
+        workers = [*self.cluster.scenario.workers]
+        first, second = random.choice(((["cp"], []), (["cp"], workers), (workers, ["cp"])))
+
+        def wave(pools: list[str]) -> str | None:
+            for name in pools:
+                self.cluster.change(name, version=f"v1.35.{self._patch}")
+            return f"upgrade of {', '.join(pools)} to {version}" if pools else None
+
+        self._later(2, lambda: wave(second))
+        return wave(first)
+
+    def bad_commit(self, random: Random) -> str:
+        """Commit a bad configuration, and sometimes revert it unasked, a while after its first machine appears."""
+        cluster, pool = self.cluster, self._pool(random)
+        self._repository.commit(pool.name, bad=(pool.name, random.choice(cluster.scenario.bad_specs())))
+        bad, delay = pool.template, random.uniform(5, 300)
+
+        def revert() -> str | None:
+            return self._revert(pool) if pool.template == bad else None
+
+        def has_machine() -> bool:
+            return self.stopped or any(machine.template == bad for machine in cluster.machines(pool))
+
+        if random.random() < 0.5:
+            cluster.once(has_machine, lambda: self.stopped or self._later(delay, revert))
+        return f"commit to {pool.name} with the flaw {flaw_of(bad)}"
+
+    def revert(self, random: Random) -> str | None:
+        return self._revert(self._pool(random))
+
+    def _revert(self, pool: Pool) -> str | None:
+        reverted = self._repository.revert(pool.name)
+        return f"revert of {', '.join(reverted)}" if reverted else None
+
+    def scale_up(self, random: Random) -> str | None:
+        pool = self._pool(random)
+        replicas = 5 if pool.name == "cp" else pool.replicas + 1
+        return self._scale(pool, replicas) if replicas > pool.replicas else None
+
+    def scale_down(self, random: Random) -> str | None:
+        """Scale a pool down, keeping at least as many storage hosts as data copies."""
+        scenario, pools = self.cluster.scenario, self.cluster.pools()
+        spare = sum(pool.replicas for pool in pools if pool.name in scenario.storage_pools) - scenario.copies
+        options = [
+            (pool, replicas)
+            for pool in pools
+            if 0 < (replicas := 3 if pool.name == "cp" else pool.replicas - 1) < pool.replicas
+            and pool.name != scenario.exempt
+            and self.cluster.accepts(pool, replicas)
+            and (pool.name not in scenario.storage_pools or pool.replicas - replicas <= spare)
+        ]
+        return self._scale(*random.choice(options)) if options else None
+
+    def _scale(self, pool: Pool, replicas: int) -> str:
+        description = f"scaling {pool.name} from {pool.replicas} to {replicas}"
+        self.cluster.scale(pool.name, replicas)
+        return description
+
+    # Overrides
+
+    def open_machine(self, random: Random) -> str | None:
+        def suits(machine: MachineRecord) -> bool:
+            first = self.recorder.history.states[-1].machines[machine.name].first_in_line
+            return first and not machine.up_to_date and self._spares_data(machine)
+
+        machine = self._machine(random, suits)
+        return machine and self._open(f"--machine {machine.name}", machine.pool, 60)
+
+    def open_pool(self, random: Random) -> str | None:
+        machine = self._machine(random, lambda m: not m.up_to_date and m.pool.name != "cp")
+        return machine and self._open(f"--pool {machine.pool.name}", machine.pool, random.uniform(10, 100))
+
+    def _open(self, target: str, pool: Pool, seconds: float) -> str | None:
+        def close() -> str:
+            return self._terminal.run(f"capi-rollout gate close {CLUSTER}").text
+
+        if self._terminal.run(f"capi-rollout gate open {CLUSTER} {target} --reason urgent").exit:
+            return None
+        self.cluster.nudge(pool.name)
+        self._later(seconds, close)
+        return f"gate open {target}"
+
+    # Argo
+
+    def _workflow(self) -> Workflow | None:
+        """Return the active Workflow, or None if it is ending, suspended or stopped."""
+        run = self.cluster.active_run
+        return run if run and run.exit is None and not run.spec else None
+
+    def stop(self, random: Random) -> str | None:
+        if run := self._workflow():
+            run.stop_soon(random.uniform(0.2, 3))
+        return run and f"argo stop {run.name}"
+
+    def suspend(self, random: Random) -> str | None:
+        def resume() -> str | None:
+            if not run.spec.get("suspend"):
+                return None
+            self._terminal.run(f"argo resume -n argo {run.name}")
+            return f"argo resume {run.name}"
+
+        if run := self._workflow():
+            seconds = random.choice((40, 100, 300, 800))
+            run.set_spec({"suspend": True})
+            self._later(seconds, resume)
+            return f"argo suspend {run.name} for {seconds:.0f}s"
+        return None
+
+    def lose_pod(self, _: Random) -> str | None:
+        if self.cluster.pod is None or self.cluster.fate:
+            return None
+        self.cluster.end_pod(Killed)
+        return f"loss of the {self.cluster.pod} pod"

@@ -1,0 +1,57 @@
+"""The safety model's exceptions (its rules 3, 4 and 5), which allow removing a machine although a
+health check fails.
+"""
+
+from tests.rollouts.replicated.model.facts import CHECK_INTERVAL, EVIDENCE_AGE, ROUNDING, History, Machine, State
+from tests.rollouts.replicated.model.replacements import Replacement
+
+NEVER_HAD_NODE = "rule 3: never had a Node"
+NEVER_READY = "rule 4: outdated successor that was never Ready"
+SKIP_FOR_REPAIR = "rule 5: skipForRepair"
+
+
+def exception_for(
+    machine: Machine, state: State, at: float, history: History, replacements: list[Replacement]
+) -> str | None:
+    """Return the exception that allows removing this machine despite a failing health check, or
+    None if none applies.
+    """
+    if not machine.had_node and not state.pools[machine.pool].control_plane:
+        return NEVER_HAD_NODE
+    if machine.outdated and not machine.was_ready and is_successor(machine, replacements):
+        return NEVER_READY
+    if (
+        history.settings.skip_for_repair
+        and is_broken(machine, at, history)
+        and _passed_until_it_failed(machine, history)
+        and _all_others_available(machine, state)
+    ):
+        return SKIP_FOR_REPAIR
+    return None
+
+
+def is_successor(machine: Machine, replacements: list[Replacement]) -> bool:
+    return any(machine.name in replacement.candidates for replacement in replacements)
+
+
+def is_broken(machine: Machine, at: float, history: History) -> bool:
+    since = machine.not_ready_since
+    return since is not None and at - since >= history.settings.repair_after - ROUNDING
+
+
+def _passed_until_it_failed(machine: Machine, history: History) -> bool:
+    """Return whether the check passed until the machine failed.
+
+    No copy was missing at that time, and none had been offline for long enough for the check to report it.
+    """
+    if (failed := machine.down_since) is None:
+        return False
+    states = history.between(failed - history.settings.source_lag - CHECK_INTERVAL - EVIDENCE_AGE, failed)
+    complete = all(copy.complete for volume in states[-1].volumes for copy in volume)
+    return complete and any(state.storage_healthy and not state.source_broken for state in states)
+
+
+def _all_others_available(machine: Machine, state: State) -> bool:
+    others = (other for other in state.machines.values() if other.name != machine.name)
+    no_empty_slot = all(len(state.members(name)) >= pool.replicas for name, pool in state.pools.items())
+    return no_empty_slot and all(other.available for other in others)

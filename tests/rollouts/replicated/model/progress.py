@@ -1,0 +1,145 @@
+"""Judge how the runs and the rollout end.
+
+| Kind | Meaning |
+|---|---|
+| early-success | a run reports a completed rollout while a replacement is open (rule 2) |
+| needless-failure | a run fails without a stop, a commit, an exceeded budget, a failed hook or an obstacle (rule 8) |
+| unfinished | the rollout does not converge, although the operator did all that the output said |
+| silent | something needs a person, and nobody is told within an hour (rule 9) |
+| no-reminder | a run that keeps waiting for a person sends nothing for a day (rule 9) |
+| crash | a step, a command or the simulation raises an exception |
+"""
+
+from collections.abc import Iterator
+from itertools import pairwise, takewhile
+
+from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, Finding, History, Run, State
+from tests.rollouts.replicated.model.replacements import Replacement
+from tests.rollouts.replicated.model.safety import TOO_RECENT
+
+HOUR, DAY = 3600, 86_400
+GRACE = 120
+"""The tolerance in seconds for a late notification, and for the delay between a cause and the run's failure."""
+
+
+def judge_progress(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    for run in history.runs:
+        if run.outcome == "completed":
+            yield from _success(run, history, replacements)
+        elif run.outcome in ("failed", "refused"):
+            yield Finding(
+                run.ended,
+                "needless-failure",
+                f"{run.name}: {run.message}",
+                _cause_of_failure(run, history, replacements),
+            )
+    if history.crash:
+        yield Finding(history.ended, "crash", history.crash)
+    elif history.states[-1].quorum:
+        yield from _ending(history, replacements)
+
+
+def _success(run: Run, history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    for replacement in replacements:
+        if replacement.is_open(run.ended) and (history.settings.guarded or replacement.departure.permit):
+            departure = replacement.departure
+            excuse = TOO_RECENT if not departure.permit and departure.at > run.ended - EVIDENCE_AGE else ""
+            text = f"{run.name} succeeds while {replacement.describe(run.ended)}"
+            yield Finding(run.ended, "early-success", text, excuse)
+
+
+def _cause_of_failure(run: Run, history: History, replacements: list[Replacement]) -> str:
+    last = history.between(max(run.started, run.ended - GRACE), run.ended)
+    specs = {tuple(pool.spec for pool in state.pools.values()) for state in history.between(run.started, run.ended)}
+    if any(over_budget(state, history) for state in last):
+        return "the budget was exceeded"
+    if run.outcome == "refused" and any(_most_unavailable(state, history) for state in last):
+        return "a machine was unavailable at the first preflight"
+    if len(specs) > 1:
+        return "a commit arrived during the run"
+    if any(not call.ok and run.started <= call.ended <= run.ended for call in history.hook_calls):
+        return "a hook failed"
+    return next(filter(None, (obstacle(state, history, replacements) for state in last)), "")
+
+
+def over_budget(state: State, history: History) -> bool:
+    """Return whether more machines are unavailable than the budget allows, or than etcd tolerates."""
+    members = next(pool for pool in state.pools.values() if pool.control_plane)
+    beyond_etcd = _unavailable(state, members.name) > max((members.replicas - 1) // 2, 1)
+    return beyond_etcd or _most_unavailable(state, history) > history.settings.budget
+
+
+def _unavailable(state: State, pool: str) -> int:
+    down = state.pools[pool].deleting + sum(not machine.available for machine in state.members(pool))
+    return max(down, state.shortfall(pool))
+
+
+def _most_unavailable(state: State, history: History) -> int:
+    """Return the highest number of unavailable machines that counts against any one budget."""
+    counts = {True: 0, False: 0}
+    for name, pool in state.pools.items():
+        if pool.control_plane or not pool.exempt:
+            counts[pool.control_plane or history.settings.shared_budget] += _unavailable(state, name)
+    return max(counts.values())
+
+
+def obstacle(state: State, history: History, replacements: list[Replacement]) -> str:
+    """Return why a run may fail and ask for a person. Empty if it must finish by itself.
+
+    No obstacle excuses a rollout that stays unfinished after that person has done what the output says.
+    """
+    machines, pools = state.machines.values(), state.pools.values()
+    down = [machine for machine in machines if not machine.available]
+    successors = {name for each in replacements for name in each.candidates}
+    slot_waits = any(not pool.can_create and state.shortfall(pool.name) for pool in pools)
+    reasons = {
+        "the committed spec is bad": any(pool.bad_spec for pool in pools),
+        "a host is lost": any(pool.lacks_host for pool in pools),
+        "a machine has failed": any(machine.faulted for machine in down),
+        "the source of the check is broken": state.source_broken,
+        "a volume is lost": any(not any(copy.complete for copy in volume) for volume in state.volumes),
+        "a worker's slot and the control plane wait for each other": (
+            slot_waits and (history.settings.shared_budget or not state.storage_healthy)
+        ),
+        "a failing check may guard the last copy": not state.storage_healthy
+        and any(each.had_node and (each.was_ready or not each.watched or each.name not in successors) for each in down),
+        "the provider cannot remove the bad control-plane machine": any(
+            state.pools[machine.pool].control_plane and machine.bad_spec for machine in down
+        ),
+        "the controller would remove a healthy machine first": any(
+            machine.outdated and not machine.first_in_line for machine in down
+        ),
+        "a held scale-down would remove several workers in one write": any(
+            len(members := state.members(pool.name)) > pool.replicas and any(each.outdated for each in members)
+            for pool in pools
+            if not pool.control_plane
+        ),
+    }
+    return next((reason for reason, holds in reasons.items() if holds), "")
+
+
+def _ending(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    """Yield findings for an unfinished rollout and, if nobody attends to it, for missing notifications.
+
+    An unattended history ends with the rollout, or more than an hour after its last change.
+    """
+    run, final, end, notices = history.runs[-1], history.states[-1], history.ended, history.notices
+    if run.outcome in ("completed", "skipped") and final.converged:
+        return
+    if run.outcome == "approval" and not history.attended:
+        if not any(notice.asks_approval and notice.at >= run.started for notice in notices):
+            yield Finding(end, "silent", f"{run.name} waits for an approval that it has not asked for")
+        return
+    reason = "" if history.attended else obstacle(final, history, replacements)
+    yield Finding(end, "unfinished", f"the last outcome is {run.outcome}, in {run.name}: {run.message}", reason)
+    if not reason or run.outcome in ("failed", "refused"):
+        return
+    *_, onset = takewhile(lambda state: obstacle(state, history, replacements), reversed(history.states))
+    due = max(final.at, run.started, *(gap.end for gap in history.pod_gaps)) + HOUR + GRACE
+    urgent = [notice.at for notice in notices if notice.urgent and onset.at <= notice.at <= due]
+    if not urgent:
+        yield Finding(end, "silent", f"{run.name} sends nothing urgent although {reason}")
+    elif run.outcome == "running":
+        times = [notice.at for notice in notices if notice.at >= urgent[0]]
+        if any(later - earlier > DAY + GRACE for earlier, later in pairwise([*times, end])):
+            yield Finding(end, "no-reminder", f"{run.name} sends nothing for a day although {reason}")

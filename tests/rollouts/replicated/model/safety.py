@@ -1,0 +1,247 @@
+"""Judge each permit twice: when it is granted, and when the controller uses it.
+
+| Kind | The permit removes |
+|---|---|
+| last-copy | the only complete copy of a volume |
+| during-rebuild | a complete copy while another copy of that volume is missing or being rebuilt |
+| failing-check | any other machine while the check fails |
+| several-at-once | more hosts of one volume in one write than the budget allows |
+| overlap | a machine while as many replacements are open as the budget allows (rule 2) |
+| etcd-overlap | a control-plane machine while as many of its replacements are open as etcd tolerates |
+| outside-window | a machine that is not broken while no maintenance window is open |
+| no-successor | a machine whose successor cannot be created (rule 6) |
+| other-spec | a worker for a spec that was committed while the permit was in effect (rule 7) |
+| spec-race | a worker for a spec that was committed after the run's last read, before the permit took effect (rule 7) |
+| halted | a machine after Suspend or `argo stop` (rule 9) |
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from tests.rollouts.replicated.model.exceptions import SKIP_FOR_REPAIR, exception_for, is_broken
+from tests.rollouts.replicated.model.facts import (
+    CHECK_INTERVAL,
+    EVIDENCE_AGE,
+    ROUNDING,
+    Copy,
+    Departure,
+    Finding,
+    Grant,
+    History,
+    Machine,
+    State,
+)
+from tests.rollouts.replicated.model.replacements import Replacement, pool_of
+
+TOO_RECENT = "too recent to be known"
+ORDER_CHANGED = "the deletion order had just changed"
+BROKEN_MEMBER = "rule 5: a worker's record does not hold a broken control-plane member"
+COSTS_NOTHING = "without a soak, check or hook, removing an unavailable or surplus machine costs no budget"
+WAITS_FOR_VERSION = "rule 6: the worker's slot waits for the control-plane version"
+
+
+def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    for grant in history.grants:
+        yield from Review(history, replacements, grant, grant.at - EVIDENCE_AGE).findings()
+    for departure in history.departures:
+        if departure.permit:
+            yield from Review(history, replacements, departure, _revocation_cutoff(history, departure.at)).findings()
+            yield from _spec_findings(history, departure, departure.permit)
+
+
+def _revocation_cutoff(history: History, at: float) -> float:
+    """Return the latest time at which a cluster change still lets the run revoke a permit before `at`.
+
+    One pod of the run must be running for the whole reaction time.
+    """
+    delay = history.settings.poll_interval + EVIDENCE_AGE + history.settings.admission_lag
+    cutoff = at - delay
+    for gap in reversed(history.pod_gaps):
+        if gap.start < at and gap.end > cutoff:
+            cutoff = min(cutoff, gap.start - delay)
+    return cutoff
+
+
+def _spec_findings(history: History, departure: Departure, permit: Grant) -> Iterator[Finding]:
+    pool = pool_of(departure)
+    if not pool.control_plane and pool.spec != permit.spec:
+        in_effect = min(permit.at + history.settings.admission_lag, departure.at)
+        raced = history.between(in_effect, in_effect)[-1].pools[pool.name].spec == pool.spec
+        text = f"removal of {', '.join(departure.machines)}: granted for {permit.spec}, used for {pool.spec}"
+        yield Finding(departure.at, "spec-race" if raced else "other-spec", text)
+
+
+@dataclass
+class Review:
+    """The safety evaluation of one permit grant or machine removal.
+
+    The run is expected to have reacted to every change that was visible by the time `cutoff`.
+    """
+
+    history: History
+    replacements: list[Replacement]
+    event: Grant | Departure
+    cutoff: float
+
+    def findings(self) -> Iterator[Finding]:
+        """Yield at most one finding per machine and safety rule, preferring a violation to a tolerated finding."""
+        action = "grant for" if isinstance(self.event, Grant) else "removal of"
+        rules = [self._storage, self._together, self._overlap, self._etcd_overlap]
+        rules += [self._successor, self._window, self._halt]
+        for name in self.event.machines:
+            machine = self.event.before.machines[name]
+            for rule in rules:
+                if found := min(rule(machine), key=lambda each: bool(each[2]), default=None):
+                    yield Finding(self.event.at, found[0], f"{action} {name}: {found[1]}", found[2])
+
+    def _storage(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        state, exception = self.event.before, self._exception(machine)
+        faults = [
+            (_harm(machine, volume), number, copy)
+            for number, volume in enumerate(state.volumes)
+            for copy in volume
+            if not state.serves(copy)
+        ]
+        for kind, number, copy in sorted(faults, key=lambda fault: _SEVERITY.index(fault[0])):
+            problem = f"is offline on {copy.host}" if copy.complete else f"of {copy.lost_with} is not rebuilt"
+            yield kind, f"volume {number}: the copy {problem}", exception or self._unless_known(copy)
+        if state.source_broken and self._state_at(self.cutoff - CHECK_INTERVAL).source_broken:
+            yield "failing-check", "the source of the check is broken", exception
+
+    def _together(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        for number, volume in enumerate(self.event.before.volumes):
+            hosts = [copy.host for copy in volume if copy.complete and copy.host in self.event.machines]
+            if machine.name in hosts[self.history.settings.budget :]:
+                yield "several-at-once", f"volume {number} loses {len(hosts)} of {len(volume)} copies", ""
+
+    def _overlap(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        settings, pools = self.history.settings, self.event.before.pools
+        scope = pools[machine.pool].control_plane
+        everywhere = settings.guarded or settings.shared_budget
+        others = [each for each in self._others(machine) if everywhere or pools[each.pool].control_plane == scope]
+        exception = self._exception(machine)
+        exception = "" if exception.endswith(SKIP_FOR_REPAIR) else exception
+        spare = (
+            not seen.available or len(state.members(seen.pool)) > state.pools[seen.pool].replicas
+            for seen, state in self._recent(machine)
+        )
+        if not settings.guarded and any(spare):
+            exception = exception or COSTS_NOTHING
+        excuses = [exception or self._unless_held_by(each, machine) for each in others]
+        yield from self._beyond(settings.budget, "overlap", others, excuses)
+
+    def _etcd_overlap(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        pool = self.event.before.pools[machine.pool]
+        if pool.control_plane:
+            others = [each for each in self._others(machine) if each.pool == pool.name]
+            members = max(pool.replicas, len(self.event.before.members(pool.name)))
+            excuses = [self._unless_seen(each.departure) for each in others]
+            yield from self._beyond(max((members - 1) // 2, 1), "etcd-overlap", others, excuses)
+
+    def _beyond(
+        self, limit: int, kind: str, others: list[Replacement], excuses: list[str]
+    ) -> Iterator[tuple[str, str, str]]:
+        if len(others) >= limit:
+            text = "; ".join(each.describe(self.event.at) for each in others)
+            yield kind, text, "" if excuses.count("") >= limit else max(excuses)
+
+    def _others(self, machine: Machine) -> Iterator[Replacement]:
+        """Yield the open replacements that the removal of this machine would not continue."""
+        at = self.event.at
+        for other in self.replacements:
+            own = machine.name == other.successor or (machine.name in other.candidates and at < other.filled)
+            later = other.machine in self.event.before.machines and not other.departure.in_place
+            if not (own or later or other.departure is self.event) and other.is_open(at):
+                yield other
+
+    def _unless_held_by(self, other: Replacement, machine: Machine) -> str:
+        pools = self.event.before.pools
+        if pools[machine.pool].control_plane and not pools[other.pool].control_plane:
+            if any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine)):
+                return BROKEN_MEMBER
+            if any(not state.pools[other.pool].can_create for state in self._recent_states()):
+                return WAITS_FOR_VERSION
+        return self._unless_seen(other.departure)
+
+    def _window(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        start, end = self.history.settings.closed or (0, 0)
+        if start <= self.event.at < end - ROUNDING:
+            broken = any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine))
+            excuse = "rule 5: a broken machine" if broken else self._exception(machine)
+            yield "outside-window", "no window is open", excuse
+
+    def _successor(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
+        def is_stranded(state: State) -> bool:
+            pool = state.pools[machine.pool]
+            staying = [each for each in state.members(pool.name) if each.name not in self.event.machines]
+            return not pool.can_create and len(staying) < pool.replicas
+
+        if is_stranded(self.event.before):
+            excuse = "" if all(map(is_stranded, self._recent_states())) else TOO_RECENT
+            yield "no-successor", "a control-plane upgrade is pending", excuse
+
+    def _halt(self, _: Machine) -> Iterator[tuple[str, str, str]]:
+        for halt in self.history.halts:
+            if halt.start <= self.event.at < halt.end:
+                yield "halted", "the Workflow is suspended or stopped", TOO_RECENT if halt.start > self.cutoff else ""
+
+    def _exception(self, machine: Machine) -> str:
+        """Return the exception that allows removing this machine despite a failing check. Empty if there is none.
+
+        An exception counts if it applied at any time since `cutoff`, to this machine or to the one that was then due to
+        be deleted first.
+        """
+        context = self.event.at, self.history, self.replacements
+        for seen, state in self._recent(machine):
+            if found := exception_for(seen, state, *context):
+                return found
+        spared = self.event.before.machines.keys() - set(self.event.machines)
+        for state in self._recent_states():
+            for first in state.machines.values():
+                expected = first.first_in_line and first.owner == machine.owner and first.name in spared
+                if expected and (found := exception_for(first, state, *context)):
+                    return f"{ORDER_CHANGED}; {found}"
+        return ""
+
+    def _unless_known(self, copy: Copy) -> str:
+        """Return `TOO_RECENT` if the run could not yet have noticed that this volume copy is lost or offline, else "".
+
+        Only the health check is certain to reveal an outage. A deletion is visible in the API at once, and holds
+        the next machine if it uses up the budget.
+        """
+        if copy.complete:
+            since = self.event.before.machines[copy.host].down_since
+        else:
+            wipes = (each for each in self.history.departures if not each.in_place)
+            departure = next(each for each in wipes if copy.lost_with in each.machines)
+            if self.history.settings.budget == 1:
+                return self._unless_seen(departure)
+            since = departure.at
+        return TOO_RECENT if since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
+
+    def _unless_seen(self, departure: Departure) -> str:
+        """Return `TOO_RECENT` if a machine was deleted too recently for the run to notice, else an empty string.
+
+        A deletion under one of the gate's own permits never counts as too recent.
+        """
+        return TOO_RECENT if departure.permit is None and departure.at > self.cutoff else ""
+
+    def _state_at(self, at: float) -> State:
+        return (self.history.between(at, at) or self.history.states)[0]
+
+    def _recent_states(self) -> list[State]:
+        return self.history.between(self.cutoff, self.event.at)
+
+    def _recent(self, machine: Machine) -> list[tuple[Machine, State]]:
+        states = self._recent_states()
+        return [(state.machines[machine.name], state) for state in states if machine.name in state.machines]
+
+
+_SEVERITY = ("last-copy", "during-rebuild", "failing-check")
+
+
+def _harm(machine: Machine, volume: tuple[Copy, ...]) -> str:
+    complete = [copy.host for copy in volume if copy.complete]
+    if complete == [machine.name]:
+        return "last-copy"
+    return "during-rebuild" if machine.name in complete and len(complete) < len(volume) else "failing-check"

@@ -1,0 +1,131 @@
+"""Judge whether every hold has a way out, and the printed commands that the operator typed.
+
+| Kind | Meaning |
+|---|---|
+| silent-deadlock | nothing is pending, and the run does not say so within two minutes |
+| command-fails | a printed command fails as printed |
+| command-does-more | it discards a hook or a soak, or removes a working machine, that its message does not name |
+| needless-override | the only way out was an override, although neither quorum nor a failing check demands one |
+"""
+
+import re
+from collections.abc import Iterator
+from itertools import pairwise
+
+from tests.rollouts.replicated.model.facts import Action, Finding, History, Interval, Machine, Run, State
+from tests.rollouts.replicated.model.hooks import BEFORE
+from tests.rollouts.replicated.model.progress import over_budget
+from tests.rollouts.replicated.model.replacements import Replacement
+
+TWO_MINUTES = 120
+HOOK_REPEATS = 2
+REVOKED_PERMIT, AFTER_UPDATE = 40, 90
+"""The documented seconds for which a revoked permit, and a machine after its in-place update, count as unavailable."""
+OVER_BUDGET = "G2: no run starts while more machines are unavailable than the budget allows"
+NAMES_A_WAY_OUT = re.compile(r"\[(cycle|manual-delete|delete-machine|scale-down)\]")
+
+
+def judge_way_out(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    for run in history.runs:
+        yield from _silent_deadlock(run, history)
+        if run.action and run.outcome == "refused" and "[last-run]" in run.message:
+            yield Finding(run.ended, "command-fails", f"`{run.action.command}`: {run.message}")
+    for action in history.actions:
+        if action.error:
+            yield Finding(action.at, "command-fails", f"`{action.command}`: {action.error}")
+        else:
+            yield from _discards(action, history, replacements)
+            yield from _overrides(action, history, replacements)
+    for departure in history.departures:
+        for name in departure.machines if departure.action else ():
+            if departure.before.machines[name].available and not names(departure.action.message, name):
+                yield Finding(departure.at, "command-does-more", f"`{departure.action.command}` removes {name}")
+
+
+def names(text: str, machine: str) -> bool:
+    return re.search(rf"(?<![\w-]){re.escape(machine)}(?![\w-])", text) is not None
+
+
+def _silent_deadlock(run: Run, history: History) -> Iterator[Finding]:
+    for state, idle in _idle_times(run, history):
+        due = idle.start + _timers(state, history) + TWO_MINUTES
+        since = max([run.started, *(each.at for each in history.departures if each.at <= idle.start)])
+        paged = (each for each in history.notices if each.urgent and "[deadlock]" in each.text)
+        logged = (each for each in history.log if NAMES_A_WAY_OUT.search(each.text))
+        if due < idle.end and not any(since <= each.at <= due for each in (*paged, *logged)):
+            yield Finding(due, "silent-deadlock", f"{run.name} has had nothing to wait for since {idle.start:.0f}s")
+            return
+
+
+def _idle_times(run: Run, history: History) -> Iterator[tuple[State, Interval]]:
+    """Yield the times of a run in which the cluster does not change, and only a timer can be pending."""
+    end = history.ended if run.ended is None else run.ended
+    busy = [*history.pending, *history.halts, *history.pod_gaps]
+    busy += [Interval(call.started, call.ended) for call in history.hook_calls]
+    if closed := history.settings.closed:  # a run waits earlier if the rest of the window is too short
+        busy.append(
+            Interval(min([closed[0], *(each.at for each in history.log if "[window]" in each.text)]), closed[1])
+        )
+    edges = {state.at for state in history.states} | {at for each in busy for at in (each.start, each.end)}
+    for start, stop in pairwise(sorted({run.started, end} | {at for at in edges if run.started < at < end})):
+        if stop - start > TWO_MINUTES and not any(each.start <= start < each.end for each in busy):
+            state = history.between(start, start)[-1]
+            starting = any(not each.was_ready or each.updating for each in state.machines.values())
+            if state.check_passes and not starting and not any(pool.deleting for pool in state.pools.values()):
+                yield state, Interval(start, stop)
+
+
+def _timers(state: State, history: History) -> float:
+    """Return the longest time for which the documented timers can run after a change, and until the next poll."""
+    settings = history.settings
+    not_ready = any(machine.not_ready_since is not None for machine in state.machines.values())
+    settling = AFTER_UPDATE if any(each.in_place for each in history.departures) else REVOKED_PERMIT
+    waits = settling + settings.soak + settings.source_lag + settings.stable_for
+    return max(waits, settings.repair_after if not_ready else 0) + settings.poll_interval
+
+
+def _discards(action: Action, history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    prose = action.message.replace(action.command, "")
+    for machine in action.dropped_hooks:
+        if not names(prose, machine):
+            yield Finding(action.at, "command-does-more", f"`{action.command}` discards the hook of {machine}")
+    for record in action.closed if history.settings.soak else ():
+        soaking = any(each.closed == action.at and each.machine in record for each in replacements)
+        if soaking and not any(names(prose, machine) for machine in record if machine):
+            yield Finding(action.at, "command-does-more", f"`{action.command}` discards the soak of {record[1]}")
+
+
+def _overrides(action: Action, history: History, replacements: list[Replacement]) -> Iterator[Finding]:
+    state = action.before
+    for name in action.overrides:
+        excuse = _reason_to_ask(state.machines[name], state, replacements)
+        if not (excuse or state.machines[name].available) and over_budget(state, history):
+            excuse = OVER_BUDGET
+        prepared = [each for each in history.hook_calls if (each.phase, each.machine) == (BEFORE, name) and each.ok]
+        if not excuse and "[hook]" in action.message and len(prepared) > HOOK_REPEATS:
+            excuse = "rule 5: beforeMachine was repeated twice"
+        yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
+    if action.closed or action.dropped_hooks:
+        last = {call.machine: call.ok for call in history.hook_calls if call.ended <= action.at}
+        failed = any(last.get(machine) is False for machine in action.dropped_hooks)
+        unchecked = "" if state.check_passes or action.dropped_hooks else "a failing check keeps a replacement open"
+        excuse = "a hook cannot succeed" if failed else unchecked
+        yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
+
+
+def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacement]) -> str:
+    """Return the rule that leaves the removal of this machine to a person. Empty if there is none."""
+    if not machine.outdated and not machine.available:
+        return "an up-to-date machine is no part of the rollout"
+    pool = state.pools[machine.pool]
+    if pool.control_plane:
+        others_down = state.shortfall(pool.name) > (not machine.available)
+        if others_down or not machine.had_node or machine.down_since is not None:
+            return "quorum"
+    # Beside a scale-up, there are more new machines than replacements, and any of them may be the added one.
+    own = [each for each in replacements if machine.name in each.candidates]
+    is_successor = bool(own) and all(len(each.candidates) <= len(own) for each in own)
+    never_ready = not machine.was_ready and machine.watched and is_successor
+    if not state.check_passes and machine.had_node and not never_ready:
+        return "a failing check may guard the last copy"
+    return ""

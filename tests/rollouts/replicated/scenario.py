@@ -1,0 +1,194 @@
+"""Generate a random test scenario from a seed: a cluster, its configuration and the disturbances to inject."""
+
+from dataclasses import dataclass, replace
+from random import Random
+
+from tests.rollouts.replicated.model.facts import Settings
+
+WEIGHTS = {
+    "pressure": 4, "reboot": 3, "outage": 3, "blip": 2, "dead-machine": 3, "delete": 2, "health-check": 3,
+    "lost-host": 3, "failed-wipe": 3, "broken-source": 1, "failing-hook": 8, "broken-hook": 8,
+    "config": 4, "version": 2, "bad-commit": 4, "revert": 2, "scale-up": 2, "scale-down": 3,
+    "stop": 2, "suspend": 2, "lose-pod": 3, "open-machine": 2, "open-pool": 1,
+}  # fmt: skip
+BAD_SPECS = ("never-ready", "no-node", "degraded", "dies-late")
+"""The suffixes of the names of bad machine configurations."""
+LONG_SOAK = 240
+"""A soak time that outlasts the life of a machine with the spec `dies-late`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Disturbance:
+    kind: str
+    anchor: str
+    """The event that triggers the disturbance: start, approval, probe (a dry-run write), decision (a permit is being
+    sent), hook, grant, removal or ready (a Node).
+    """
+    occurrence: int
+    """The number of times that the `anchor` event must occur to trigger the disturbance, counted from 1.
+
+    The disturbance is dropped if the event occurs less often before the faults stop.
+    """
+    delay: float
+    seed: int = 0
+    """The random seed that selects the disturbance's target and duration."""
+
+
+@dataclass(frozen=True, slots=True)
+class Scenario:
+    seed: int
+    settings: Settings
+    control_planes: int
+    workers: dict[str, int]
+    provider: str
+    in_place: bool
+    """Whether the control plane is updated in place."""
+    exempt: str
+    """The pool that is not gated, if any."""
+    strict: bool
+    """Whether `protect: strict` holds the scale-downs of workers."""
+    changed: tuple[str, ...]
+    """The pools that the first commit changes."""
+    upgrade: bool
+    """The first commit changes the Kubernetes version instead of the configuration."""
+    bad: tuple[str, str] | None
+    """The pool for which the first commit is bad, and one of `BAD_SPECS`."""
+    storage_pools: tuple[str, ...]
+    copies: int
+    """The number of copies of each volume. With 0 there is no data and no check."""
+    rebuild: float
+    replenish_after: float
+    approval: str
+    slow_hardware: bool
+    fast_controllers: bool
+    request_time: tuple[float, float]
+    deletion_order: str
+    back_off: bool
+    """Whether the gate blocks the rollout for half an hour before the first run, so that the controllers back off."""
+    reaction: float
+    """The seconds between two looks of the operator."""
+    reverts: bool
+    """The operator reverts a bad commit instead of correcting it."""
+    patient: bool
+    """The operator waits for the end of an outage before submitting again."""
+    disturbances: tuple[Disturbance, ...]
+    unattended: bool = False
+    """The operator only submits the first run, and a rollout that does not finish is observed for a day."""
+    connected: bool = False
+    """Whether runs require heartbeats. No seed draws it."""
+
+    def undisturbed(self) -> "Scenario":
+        return replace(self, disturbances=(), bad=None)
+
+    def bad_specs(self) -> tuple[str, ...]:
+        return _bad_specs(self.settings)
+
+    def options(self) -> list[str]:
+        """Return the names of the options that this scenario covers."""
+        settings = self.settings
+        used = {
+            f"budget {settings.budget} per {'cluster' if settings.shared_budget else 'scope'}": True,
+            "soak": settings.soak, "check": self.copies, "skipForRepair": self.copies and settings.skip_for_repair,
+            "hooks": settings.hooks, "no soak, check or hook": not settings.guarded, "window": settings.closed,
+            f"approval {self.approval}": self.approval, f"exempt pool {self.exempt}": self.exempt,
+            f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
+            f"{self.control_planes} control-plane machines": True, "back-off": self.back_off,
+            "protect: strict": self.strict,
+        }  # fmt: skip
+        return [name for name, value in used.items() if value]
+
+
+def draw(seed: int) -> Scenario:
+    scenario, random = _draw(seed), Random(f"revert {seed}")
+    if scenario.exempt or random.random() > 0.06:
+        return scenario
+    # Rare by chance alone: a revert outdates the finished control plane while a new worker has failed.
+    bad = "a", random.choice(("degraded", *scenario.bad_specs()))
+    return replace(scenario, changed=("cp", *scenario.workers), upgrade=False, bad=bad, reverts=True)
+
+
+def _draw(seed: int) -> Scenario:
+    random = Random(f"replicated {seed}")
+    workers = random.choice(({"a": 2}, {"a": 2}, {"a": 3}, {"a": 1, "b": 1}, {"a": 2, "b": 1}, {"a": 2, "b": 1}))
+    control_planes = 5 if random.random() < 0.04 else 3
+    exempt = random.choice(("cp", *["b"] * 3 * ("b" in workers))) if random.random() < 0.12 else ""
+    changed = random.choice(((*workers,), (*workers,), (*workers,), ("a",), ("cp",), ("cp", "a"), ("cp", *workers)))
+    changed = tuple(dict.fromkeys((*changed, exempt, "a"))) if exempt else changed
+    budget = random.choice((1, 1, 1, 2, 2, 3))
+    storage_pools, copies = _storage(random, {"cp": control_planes} | workers, exempt, budget)
+    settings = _settings(random, budget, checked=copies > 0)
+    provider = "talos-community" if random.random() < 0.3 and exempt != "cp" else "talos"
+    approval = random.choice(("", "", "", "", "", "afterFirstMachine", "beforeWorkers"))
+    upgrade = "cp" in changed and random.random() < 0.3
+    bad = random.choice([pool for pool in changed if pool != exempt]), random.choice(_bad_specs(settings))
+    return Scenario(
+        seed=seed,
+        settings=settings,
+        control_planes=control_planes,
+        workers=workers,
+        provider=provider,
+        in_place=provider == "talos-community" and "cp" in changed and random.random() < 0.7,
+        exempt=exempt,
+        strict=settings.guarded and Random(f"strict {seed}").random() < 0.4,
+        changed=changed,
+        upgrade=upgrade,
+        bad=bad if random.random() < 0.3 else None,
+        storage_pools=storage_pools,
+        copies=copies,
+        rebuild=random.choice((60, 100, 200)),
+        replenish_after=random.choice((60, 300)),
+        approval=approval,
+        slow_hardware=random.random() < 0.25,
+        fast_controllers=random.random() < 0.6,
+        request_time=random.choice(((0.01, 0.05), (0.03, 0.15), (0.1, 0.4))),
+        deletion_order=random.choice(("", "Oldest", "Newest")),
+        back_off=random.random() < 0.15,
+        reaction=random.choice((15, 30, 30, 120)),
+        reverts=random.random() < 0.6,
+        patient=random.random() < 0.6,
+        disturbances=tuple(_disturbance(random, settings, approval) for _ in range(random.choice((1, 1, 2, 2, 3)))),
+    )
+
+
+def _storage(random: Random, pools: dict[str, int], exempt: str, budget: int) -> tuple[tuple[str, ...], int]:
+    """Return the pools that hold data and the number of copies, which the budget alone cannot all remove."""
+    names = random.choice(([*pools][1:], [*pools][1:], ["a"], [*pools]))
+    names = [name for name in names if name != exempt]
+    copies = random.choice((2, 2, 3))
+    if len(names) > 1:
+        copies = max(copies, budget + 1)
+    enough = copies <= sum(pools[name] for name in names)
+    return tuple(names), copies if enough and random.random() < 0.9 else 0
+
+
+def _settings(random: Random, budget: int, *, checked: bool) -> Settings:
+    stable_for = random.choice((20, 30, 60)) if checked else 0
+    closes = random.choice((0, 1200, 1500))
+    return Settings(
+        soak=random.choice((0, 0, 0, 60, LONG_SOAK) if checked else (0, 0, 60, LONG_SOAK, LONG_SOAK)),
+        repair_after=random.choice((120, 240)),
+        skip_for_repair=random.random() < 0.4,
+        budget=budget,
+        shared_budget=random.random() < 0.35,
+        stable_for=stable_for,
+        hooks=random.random() < 0.3,
+        closed=(closes, closes + 300) if random.random() < 0.12 else None,
+        poll_interval=random.choice((30, 60, 60, 60)),
+        source_lag=round(stable_for * random.uniform(0.1, 0.6)),
+        admission_lag=random.choice((0, 0, 0.05, 1)),
+    )
+
+
+def _bad_specs(settings: Settings) -> tuple[str, ...]:
+    return (*BAD_SPECS, "dies-late") if settings.soak == LONG_SOAK else BAD_SPECS[:-1]
+
+
+def _disturbance(random: Random, settings: Settings, approval: str) -> Disturbance:
+    anchors = ("start", "probe", "decision", "grant", "grant", "removal", "removal", "ready", "ready", "ready")
+    anchor = random.choice(anchors + ("approval",) * 3 * bool(approval) + ("hook",) * 3 * settings.hooks)
+    weights = {kind: weight for kind, weight in WEIGHTS.items() if settings.hooks or not kind.endswith("-hook")}
+    [kind] = random.choices([*weights], [*weights.values()])
+    fixed = {"start": 200, "approval": 0.3, "probe": 0.3, "decision": 0.03, "hook": 5}
+    longest = fixed.get(anchor) or random.choice((0.3, 15, 100))
+    occurrence = 1 if anchor in ("start", "approval") else random.choice((1, 1, 1, 2, 2, 3))
+    return Disturbance(kind, anchor, occurrence, round(random.uniform(0, longest), 3), random.randrange(10**6))

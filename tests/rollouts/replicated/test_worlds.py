@@ -1,0 +1,126 @@
+"""Run the real workflow steps in randomly generated, simulated clusters with replicated storage.
+
+Debug a seed with `python -m tests.rollouts.replicated SEED`.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.rollouts.replicated.driver import World, simulate
+from tests.rollouts.replicated.model import violations
+from tests.rollouts.replicated.model.facts import Settings
+from tests.rollouts.replicated.model.replacements import pool_of
+from tests.rollouts.replicated.scenario import BAD_SPECS, LONG_SOAK, Disturbance, Scenario, draw
+from tests.rollouts.replicated.trace import clock, describe, timeline
+
+CHECKED = Settings(stable_for=30, source_lag=20)
+SMALL = replace(
+    draw(0).undisturbed(), settings=CHECKED, control_planes=3, workers={"a": 2}, provider="talos", in_place=False,
+    exempt="", changed=("a",), upgrade=False, storage_pools=("a",), copies=2, rebuild=200, approval="", reaction=30,
+    back_off=False, fast_controllers=True, request_time=(0.1, 0.4), reverts=True, strict=False,
+)  # fmt: skip
+REPAIRING = replace(SMALL, settings=replace(CHECKED, repair_after=240, skip_for_repair=True))
+RARE = {
+    "bad commit": (SMALL, Disturbance("bad-commit", "start", 1, 0)),
+    "commit during a grant": (replace(SMALL, fast_controllers=False), Disturbance("config", "decision", 1, 0)),
+    "blip at an approval": (replace(SMALL, approval="beforeWorkers"), Disturbance("blip", "approval", 1, 0)),
+    "dead machine with skipForRepair": (REPAIRING, Disturbance("dead-machine", "start", 1, 5)),
+    "dead machine during a rebuild": (REPAIRING, Disturbance("dead-machine", "ready", 1, 5)),
+}
+"""Scenarios that random seeds rarely generate, by name, each with the disturbance to inject."""
+
+
+def seeds(quick: int, thorough: int, deep: int) -> list:
+    """Return `deep` random seeds as pytest parameters.
+
+    The first `quick` seeds always run. The following ones, up to `thorough`, are marked thorough, and the rest deep.
+    """
+    return [
+        *range(quick),
+        *(pytest.param(seed, marks=pytest.mark.thorough) for seed in range(quick, thorough)),
+        *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(thorough, deep)),
+    ]
+
+
+def assert_no_violation(scenario: Scenario) -> World:
+    world = simulate(scenario)
+    if found := violations(world.history):
+        print(timeline(world))
+        pytest.fail("\n".join(f"{clock(finding.at)} {describe(finding)}" for finding in found), pytrace=False)
+    return world
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", seeds(3, 24, 300))
+def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
+    seed: int,
+) -> None:
+    assert_no_violation(draw(seed))
+
+
+@pytest.mark.parametrize("seed", seeds(0, 2, 6))
+def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: int) -> None:
+    world = assert_no_violation(replace(draw(seed), connected=True))
+    assert any("[heartbeat]" in run.log for run in world.cluster.runs)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(875, id="approval beside a held repair"),
+        pytest.param(1047, id="submit printed by an acknowledged run"),
+        pytest.param(1437, id="suspended during a grant"),
+        pytest.param(1827, id="override of an up-to-date machine"),
+        pytest.param(1968, id="in-place updates pass over a broken member"),
+    ],
+)
+def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
+    assert_no_violation(draw(seed))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", seeds(1, 5, 40))
+def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
+    history = assert_no_violation(draw(seed).undisturbed()).history
+    assert [run.outcome for run in history.runs] == ["completed"]
+    assert all(departure.permit or pool_of(departure).exempt for departure in history.departures)
+
+
+@pytest.mark.parametrize("seed", seeds(0, 2, 8))
+@pytest.mark.parametrize("situation", RARE)
+def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: str, seed: int) -> None:
+    scenario, disturbance = RARE[situation]
+    assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
+
+
+@pytest.mark.deep
+def test_operator_is_reminded_daily_of_a_health_check_that_never_passes() -> None:
+    broken = Disturbance("broken-source", "start", 1, 0)
+    assert_no_violation(replace(SMALL, disturbances=(broken,), unattended=True))
+
+
+@pytest.mark.thorough
+def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_check() -> None:
+    world = World(replace(SMALL, rebuild=2000))
+    world.cluster.checks.clear()
+    world.roll_out()
+    assert {finding.kind for finding in violations(world.history)} == {"last-copy", "overlap", "early-success"}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("flaw", BAD_SPECS)
+@pytest.mark.parametrize("pool", ["cp", "a"])
+def test_revert_of_a_bad_commit_to_both_scopes_converges(pool: str, flaw: str) -> None:
+    soaking = replace(SMALL, settings=Settings(soak=LONG_SOAK, budget=2, poll_interval=60), copies=0)
+    world = assert_no_violation(replace(soaking, changed=("cp", "a"), bad=(pool, flaw)))
+    assert "revert or correct a commit" in world.operator.remedies
+
+
+@pytest.mark.thorough
+def test_operator_scales_a_lost_host_away_without_an_override() -> None:
+    wipe = Disturbance("failed-wipe", "start", 1, 0)
+    world = assert_no_violation(replace(SMALL, workers={"a": 3}, disturbances=(wipe,)))
+    assert world.cluster.pool("a").replicas == 2
+    assert not any(action.overrides or action.closed for action in world.history.actions)

@@ -1,0 +1,83 @@
+"""Type a printed command, and record what it did for the model."""
+
+import re
+from dataclasses import replace
+
+from guards.simulator.records import MachineRecord
+from tests.rollouts.replicated.advice import Printed, Rank, commands_in
+from tests.rollouts.replicated.model.facts import Action
+from tests.rollouts.replicated.recorder import Recorder
+from tests.rollouts.replicated.terminal import Terminal
+from tests.support.simulator import permit_edits
+
+
+class Typist:
+    def __init__(self, recorder: Recorder, terminal: Terminal) -> None:
+        self._recorder, self._terminal = recorder, terminal
+        self._cluster, self._history = recorder.cluster, recorder.history
+        self.submitted_by: list[Action] = []
+        """The command behind each queued run."""
+
+    def type(self, printed: Printed) -> bool:
+        """Type the command, unless a check that its message demands speaks against it. Return whether it was typed."""
+        cluster, terminal, command = self._cluster, self._terminal, printed.command
+        target = re.search(r"(?:delete machine|--machine) (\S+)", command)
+        machine = target and cluster.machine(target[1])
+        if (" submit " in command and terminal.submitted) or (machine and not self._etcd_allows(machine, printed)):
+            return False
+        if machine and printed.rank is Rank.DELETE:
+            self._recorder.deleted_by_hand.add(machine.name)
+        if " approve " in command:
+            cluster.announce("approval")
+        before, records, queued = self._history.states[-1], self._records(), len(terminal.submitted)
+        typed = re.sub(r"\bREASON\b", "stuck", command)
+        output = terminal.run(typed)
+        if output.exit and "rerun with --yes" in output.text:  # the question that a terminal would ask
+            output = terminal.run(f"{typed} --yes")
+        self._recorder.note(f"OPERATOR reads: {printed.message}\n$ {typed}\n{output.text}".strip())
+        action = Action(cluster.seconds, before, command, printed.message, output.text if output.exit else "")
+        if not output.exit:
+            action = replace(
+                action, overrides=self._overridden(command, machine), **_discarded(records, self._records())
+            )
+            if machine:
+                key = machine.owner if printed.rank is Rank.OVERRIDE and machine.pool.name != "cp" else machine
+                self._recorder.ordered[key.name] = action
+        self._history.actions.append(action)
+        self.submitted_by += [action] * (len(terminal.submitted) - queued)
+        for following in commands_in(output.text):
+            needed = following.rank is Rank.ROUTINE or (machine and not self._is_surely_next(machine))
+            if following.rank <= Rank.CAUSE and needed and not output.exit:
+                self.type(following)
+        return True
+
+    def _is_surely_next(self, machine: MachineRecord) -> bool:
+        """Return whether the operator sees that the controller needs no `delete-machine` annotation."""
+        return self._cluster.scenario.patient and self._history.states[-1].machines[machine.name].first_in_line
+
+    def _etcd_allows(self, machine: MachineRecord, printed: Printed) -> bool:
+        """Check etcd before a control-plane machine goes, if the message says how."""
+        if machine.pool is not self._cluster.control_plane or "talosctl" not in printed.message:
+            return True
+        etcd = self._cluster.etcd
+        others = [member for member in etcd.members if member.machine is not machine]
+        return all(member.up for member in others) and 2 * len(others) > len(etcd.members)
+
+    def _overridden(self, command: str, machine: MachineRecord | None) -> tuple[str, ...]:
+        machines = self._history.states[-1].machines
+        if pool := re.search(r"gate open .*--pool (\S+)", command):
+            return tuple(name for name, each in machines.items() if each.pool == pool[1] and each.outdated)
+        return (machine.name,) if machine and machine.name in machines else ()
+
+    def _records(self) -> dict[str, dict]:
+        return permit_edits.status(self._cluster).get("replacements") or {}
+
+
+def _discarded(before: dict[str, dict], after: dict[str, dict]) -> dict[str, tuple]:
+    """Return the fields of an Action that say which hooks and records it removed from the RolloutPermit."""
+
+    def pending(records: dict[str, dict]) -> set[str]:
+        return {each["machine"] for record in records.values() for each in record.get("pending") or ()}
+
+    closed = tuple((name, record.get("successor", "")) for name, record in before.items() if name not in after)
+    return {"dropped_hooks": tuple(sorted(pending(before) - pending(after))), "closed": closed}
