@@ -1,13 +1,13 @@
-"""Tests that the scenarios in tests/cluster tell a fault of the test cluster (`LabFailed`) from a
+"""Tests that the scenarios in tests/system/cluster tell a fault of the test cluster (`LabFailed`) from a
 bug in the product.
 """
 
 import pytest
 
-from tests.cluster.api import Object
-from tests.cluster.management import LabFailed, played_well, wait_for_lab
-from tests.cluster.recording import Recording
-from tests.cluster.remediating import is_born_with
+from tests.system.cluster.api import Object
+from tests.system.cluster.management import LabFailed, played_well, wait_for_lab
+from tests.system.cluster.recording import Recording
+from tests.system.cluster.remediating import is_born_with
 
 HUNG = {"born": '{"node":"hung"}', "node": "hung"}
 

@@ -21,9 +21,9 @@ from ci.cluster.settings import KUBECONFIG
 from guards.shared.naming import permit_name
 from tests.bench.gate import seconds
 from tests.bench.table import Row
-from tests.cluster.gate.lab import CLUSTER, CP, Lab, version
-from tests.cluster.gate.provision import provisioned
-from tests.cluster.management import Management, wait_for
+from tests.system.cluster.gate.lab import CLUSTER, CP, Lab, version
+from tests.system.cluster.gate.provision import provisioned
+from tests.system.cluster.management import Management, wait_for
 
 HOLDS = {f"held-{hold}": hold for hold in range(240, 500, 50)}
 """Seconds from the spec change until the permit is granted, by MachineDeployment.

@@ -13,10 +13,10 @@ from ci.cluster import network, pods
 from ci.cluster.settings import KUBECONFIG
 from tests.bench.gate_load import admission, requests_per_minute
 from tests.bench.table import Row
-from tests.cluster.gate.lab import CP, DB, WEB, Lab
-from tests.cluster.gate.provision import provisioned
-from tests.cluster.gate.verdict import Verdict
-from tests.cluster.management import Management, wait_for
+from tests.system.cluster.gate.lab import CP, DB, WEB, Lab
+from tests.system.cluster.gate.provision import provisioned
+from tests.system.cluster.gate.verdict import Verdict
+from tests.system.cluster.management import Management, wait_for
 
 POOLS = {CP: 3, WEB: 4, DB: 2}
 STABLE = 5

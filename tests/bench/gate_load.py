@@ -8,9 +8,9 @@ from statistics import median
 from threading import Event
 
 from tests.bench.table import Row
-from tests.cluster.gate.faults import permits_unused
-from tests.cluster.gate.lab import WEB, Lab
-from tests.cluster.management import Object
+from tests.system.cluster.gate.faults import permits_unused
+from tests.system.cluster.gate.lab import WEB, Lab
+from tests.system.cluster.management import Object
 
 WRITES, MINUTES = 300, 2
 RESOURCES = {"lease": "leases", "sidecar": "workflowtaskresults", "step": "*"}

@@ -9,9 +9,9 @@ from tempfile import TemporaryDirectory
 import yaml
 
 from tests.bench.table import Row, python
-from tests.cluster.large_site import Server, exported
-from tests.cluster.private_api import private_api
 from tests.support.export.fleets import fleet
+from tests.system.cluster.large_site import Server, exported
+from tests.system.cluster.private_api import private_api
 from workflows.manifests.sizes import size
 from workflows.site import Site
 

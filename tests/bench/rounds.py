@@ -23,10 +23,10 @@ from guards.kube.argo.rounds import FULL
 from tests.bench.gate import cycles, seconds
 from tests.bench.gate_load import requests_per_minute
 from tests.bench.table import Row
-from tests.cluster.gate.hooked import hooks
-from tests.cluster.gate.lab import CP, WEB, Lab
-from tests.cluster.gate.provision import provisioned
-from tests.cluster.management import Management, Object, wait_for
+from tests.system.cluster.gate.hooked import hooks
+from tests.system.cluster.gate.lab import CP, WEB, Lab
+from tests.system.cluster.gate.provision import provisioned
+from tests.system.cluster.management import Management, Object, wait_for
 
 WORKERS, MACHINES = 4, 300
 INSTANCE = "default-requeue-time"

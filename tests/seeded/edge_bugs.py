@@ -60,10 +60,10 @@ BUGS = (
     Bug("e-forbidden-is-withheld", ACT, "        except Forbidden:\n            raise  # a", "        except ZeroDivisionError:\n            raise  # a",
         LOST + "test_forbidden_delete_ends_run_immediately"),
     Bug("e-signal-ignored", MAIN, "        _on_signal(_interrupt)\n", "        _on_signal(_too_late)\n",
-        "tests/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
+        "tests/system/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
     Bug("e-goodbye-without-end", MAIN, "    at_the_latest.start()\n", "",
         "tests/guards/test_process.py::test_sigterm_ends_the_process_even_if_logging_is_blocked"),
     Bug("e-act-without-intent", ACT,
         "        if not self.session.store(with_act(self.session.ledger(poll), act)):",
-        "        if False:", "tests/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
+        "        if False:", "tests/system/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
 )  # fmt: skip

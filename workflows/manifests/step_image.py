@@ -1,4 +1,4 @@
-"""The modules that a hook finds in the step image. tests/image/test_modules.py compares them with its recipe."""
+"""The modules that a hook finds in the step image. tests/system/image/test_modules.py compares them with its recipe."""
 
 import sys
 

@@ -1,4 +1,6 @@
-"""The manifests exported for `enforce` and `workerOrder`. tests/cluster/test_gate_policy.py tests the policy itself."""
+"""The manifests exported for `enforce` and `workerOrder`. tests/system/cluster/test_gate_policy.py tests the policy
+itself.
+"""
 
 from pathlib import Path
 from typing import Any

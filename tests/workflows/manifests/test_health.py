@@ -1,6 +1,6 @@
 """Tests of the exported Argo CD Lua health checks, on objects recorded from real controllers.
 
-tests/gitops runs them in Argo CD itself.
+tests/system/gitops runs them in Argo CD itself.
 """
 
 import json

@@ -66,7 +66,7 @@ def test_helper_finds_the_object_references_in_a_cluster_and_in_a_machine_deploy
 
 
 def test_objects_that_argo_cd_may_mark_degraded_are_in_last_sync_wave() -> None:
-    """A Degraded object in an earlier wave fails the sync. See tests/gitops/test_health.py for the Cluster."""
+    """A Degraded object in an earlier wave fails the sync. See tests/system/gitops/test_health.py for the Cluster."""
     waves = {kind: wave(document) for (kind, _), document in BY_NAME.items()}
     assert waves == {
         "ServerClass": -2,

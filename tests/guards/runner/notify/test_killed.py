@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.guards.runner.notify.inbox import Inbox
-from tests.signals.stage import Stage
+from tests.system.signals.stage import Stage
 
 SECRET = "capi-rollout-notify"
 

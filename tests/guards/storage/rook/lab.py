@@ -35,12 +35,12 @@ from guards.storage.rook.toolbox import Toolbox, toolbox_of
 from guards.storage.sequence import PAUSE
 from guards.storage.steps import Call
 from guards.storage.volumes import NODE, POD
-from tests.cluster.management import wait_for
-from tests.cluster.private_api import private_api
-from tests.cluster.test_hosts import schemaless
 from tests.guards.storage.rook import samples
 from tests.guards.storage.rook.kubelet import kubelet, process
 from tests.guards.storage.rook.samples import NAMESPACE
+from tests.system.cluster.management import wait_for
+from tests.system.cluster.private_api import private_api
+from tests.system.cluster.test_hosts import schemaless
 
 RBAC = "rbac.authorization.k8s.io"
 CHANGER = storage_secret(StorageKind.ROOK)

@@ -16,9 +16,9 @@ from guards.storage.rook.copies import copies
 from guards.storage.rook.pod_exec import Container, execute
 from guards.storage.steps import Refused
 from guards.storage.volumes import NODE
-from tests.cluster.management import wait_for
 from tests.guards.storage.rook.lab import Lab, healthy_lab, host
 from tests.guards.storage.rook.samples import NAMESPACE
+from tests.system.cluster.management import wait_for
 
 pytestmark = pytest.mark.cluster("tools")
 

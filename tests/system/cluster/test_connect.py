@@ -1,0 +1,181 @@
+"""`connect` between two private API servers: what each account can do, a repeat, narrowing, GitOps and undoing."""
+
+import base64
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from ci.cluster.settings import BIN
+from guards.checks.session import WorkloadCluster
+from guards.kube.access import CAPI, LEASE, SECRET
+from guards.kube.api.client import Client
+from guards.kube.api.connect import connect
+from guards.kube.errors import Forbidden
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.volumes import local_volumes
+from tests.support.connect.clusters import item, machine_and_node, registered
+from tests.support.connect.sites import SCALE, check, config, hooks
+from tests.system.cluster.management import wait_for
+from tests.system.cluster.private_api import issuing_tokens, private_api
+from tests.system.cluster.test_hosts import schemaless
+from workflows.cli import app
+from workflows.connect.accounts import READER, accounts_of
+from workflows.connect.objects import WORKLOAD
+from workflows.doctor.access import review
+from workflows.live.checks import secrets_in
+from workflows.site import load
+
+pytestmark = pytest.mark.cluster("tools")
+
+KEY, ROOK, HOOK = "default.homelab", "capi-rollout-storage-rook", "capi-rollout-hook-before-machine-drain"
+NAMESPACES = ("default", "kube-system", "kube-node-lease", "shop", "rook-ceph")
+EVERYTHING = {
+    "storage": [{"kind": "rook", "disks": "wiped"}],
+    "preconditions": {"localVolumes": True},
+    "checks": [check("ConfigMap", "state", namespace="shop")],
+    "hooks": hooks(SCALE),
+}
+A_HOOK = """
+from kubernetes import client, config
+config.load_kube_config()
+print(client.AppsV1Api().patch_namespaced_deployment_scale("web", "shop", {"spec": {"replicas": 0}}).metadata.name)
+"""
+
+
+def kubectl(kubeconfig: Path, *words: str, given: str = "") -> str:
+    command = [BIN / "kubectl", "--kubeconfig", kubeconfig, "--cache-dir", kubeconfig.parent / "cache", *words]
+    done = subprocess.run(command, input=given, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def create(kubeconfig: Path, *objects: dict[str, Any]) -> None:
+    kubectl(kubeconfig, "create", "--validate=false", "-f", "-", given=yaml.safe_dump_all(objects))
+
+
+@dataclass
+class Lab:
+    management: Path
+    workload: Path
+    client: Client
+    site: Path
+    printed: str = ""
+    tokens: set[str] = field(default_factory=set)
+
+    def connect(self, *words: str, **keys: Any) -> str:
+        self.site.write_text(yaml.safe_dump(config(**keys)))
+        given = ["--debug", "connect", "--kubeconfig", str(self.management), "--site", str(self.site), *words]
+        result = CliRunner().invoke(app, given, catch_exceptions=False)
+        self.printed += result.output
+        assert result.exit_code == 0, result.output
+        self.tokens |= {yaml.safe_load(each)["users"][0]["user"]["token"] for each in self.stored().values()}
+        return result.stdout
+
+    def stored(self) -> dict[str, bytes]:
+        found = self.client.list(SECRET, "argo", "", dict)
+        return {each["metadata"]["name"]: base64.b64decode(each["data"][KEY]) for each in found}
+
+    def kubeconfig(self, secret: str) -> Path:
+        (path := self.site.with_name(secret)).write_bytes(self.stored()[secret])
+        return path
+
+    def objects(self) -> list[str]:
+        kinds = "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings"
+        return kubectl(self.workload, "get", kinds, "-A", "-l", WORKLOAD, "-o", "name").split()
+
+    def faults(self) -> list[str]:
+        (access,) = review(self.client, load(self.site))
+        return [fault for each in access.reviews if (fault := each.fault or each.unknown)]
+
+    def rights(self, secret: str, namespace: str) -> set[tuple[str, ...]]:
+        """Return all that the API server lets an account do in a namespace, beyond what every user may."""
+        asked = item("authorization.k8s.io/v1", "SelfSubjectRulesReview", "", spec={"namespace": namespace})
+        path = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"
+        answer = kubectl(self.kubeconfig(secret), "create", "--raw", path, "-f", "-", given=json.dumps(asked))
+        return {
+            (verb, group, resource, name)
+            for rule in json.loads(answer)["status"]["resourceRules"]
+            for verb in rule["verbs"]
+            for group in rule["apiGroups"]
+            for resource in rule["resources"]
+            for name in rule.get("resourceNames", [""])
+            if not resource.startswith(("selfsubject", "clustertrustbundles"))
+        }
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[Lab]:
+    with ExitStack() as stack:
+        for name in ("management", "workload"):
+            (tmp_path / name).mkdir()
+        workload = stack.enter_context(private_api(tmp_path / "workload"))
+        stack.enter_context(issuing_tokens(workload))
+        management = stack.enter_context(private_api(tmp_path / "management"))
+        crds = [schemaless(CAPI, "Namespaced", ("v1beta2",), kind) for kind in ("Cluster", "Machine")]
+        for each in crds:
+            del each["spec"]["versions"][0]["subresources"]
+        create(management, item("v1", "Namespace", "argo"), *crds)
+        kubectl(management, "wait", "crd", "--all", "--for=condition=Established")
+        create(management, *registered("homelab", connect(str(workload)).server, workload.read_bytes()))
+        pod = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web", "image": "web"}]}}
+        web = item(
+            "apps/v1", "Deployment", "shop/web", spec={"selector": {"matchLabels": {"app": "web"}}, "template": pod}
+        )
+        spaces = (item("v1", "Namespace", name) for name in ("shop", "rook-ceph"))
+        create(workload, *spaces, web, machine_and_node("homelab", "homelab-x7k2p")[1])
+        client = stack.enter_context(closing(Client(connect(str(management)))))
+        yield Lab(management, workload, client, tmp_path / "rollout.yaml")
+
+
+def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_gitops_to_undo(lab: Lab) -> None:
+    lab.connect("--yes", **EVERYTHING)
+    site = load(lab.site)
+    accounts = accounts_of(site, site.clusters[0])
+    assert [each.name for each in accounts] == [READER, ROOK, HOOK]
+    for account, namespace in ((account, namespace) for account in accounts for namespace in NAMESPACES):
+        assert lab.rights(account.secret, namespace) == {
+            (verb, grant.group, resource, name)
+            for grant in account.grants
+            if grant.namespace in ("", namespace)
+            for verb in grant.verbs
+            for resource in grant.resources
+            for name in grant.names or [""]
+        }
+    assert {verb for namespace in NAMESPACES for verb, *_ in lab.rights(KUBECONFIGS, namespace)} == {"get", "list"}
+    with WorkloadCluster("default", "homelab", secrets_in(lab.client, "argo")).session(KUBECONFIGS, 120) as reader:
+        assert (reader.list(LEASE, "kube-node-lease", "", dict), local_volumes(reader)) == ([], [])
+        with pytest.raises(Forbidden):
+            reader.get(SECRET, "kube-system", ROOK)
+    variables = {"KUBECONFIG": str(lab.kubeconfig(HOOK))}
+    assert subprocess.check_output([sys.executable, "-c", A_HOOK], env=variables, text=True) == "web\n"
+    assert lab.connect(**EVERYTHING).endswith("nothing was changed\n")
+    assert lab.faults() == []
+
+    kubectl(lab.workload, "-n", "shop", "delete", "rolebinding", HOOK)
+    wait_for("doctor to miss the rights", lambda: "may not get deployments/scale" in "".join(lab.faults()), 30, 0.5)
+
+    old = lab.kubeconfig(ROOK)
+    lab.connect()
+    assert (list(lab.stored()), len(lab.objects())) == ([KUBECONFIGS], 4)
+    assert lab.rights(KUBECONFIGS, "kube-node-lease") == {("list", "coordination.k8s.io", "leases", "")}
+    with closing(Client(connect(str(old)))) as former, pytest.raises(Forbidden):
+        former.list(LEASE, "kube-node-lease", "", dict)
+
+    lab.connect("--undo")
+    assert (lab.stored(), lab.objects()) == ({}, [])
+
+    kubectl(lab.workload, "apply", "-f", "-", given=lab.connect("--print", **EVERYTHING))
+    lab.connect("--store-only", **EVERYTHING)
+    assert (sorted(lab.stored()), lab.faults()) == ([HOOK, KUBECONFIGS, ROOK], [])
+
+    assert len(lab.tokens) == 6
+    assert not [token for token in lab.tokens if token[-40:] in lab.printed]

@@ -1,0 +1,201 @@
+"""The clock that the gate's admission policy reads from managedFields, and the expiries that rely on it."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from threading import Event
+from uuid import uuid4
+
+import pytest
+
+from guards.kube.api.client import Client
+from guards.kube.api.connect import connect
+from guards.kube.permits import Enforcement, enforcement, read_gate
+from tests.system.cluster.admission import Answer, Gate, gated, path_of
+from tests.system.cluster.api import Object
+from tests.system.cluster.management import ROOT, Management
+from tests.system.cluster.test_gate_policy import (
+    LEAVE,
+    PINNED,
+    REVISE,
+    SET,
+    THEN,
+    TOUCH,
+    Case,
+    NewSet,
+    override,
+    permit,
+    scale,
+)
+from tests.system.cluster.test_gate_updates import START
+from workflows.manifests.admission.policy import EXPIRED, NO_CLOCK
+
+pytestmark = pytest.mark.cluster("capi")
+
+LATER = "2999-01-01T00:00:00Z"
+APPLY = {"content_type": "application/apply-patch+yaml", "field_manager": "controller", "force_conflicts": True}
+WRITES = {
+    "leaving etcd": ("Machine", LEAVE),
+    "updating in place": ("Machine", START),
+    "worker": ("MachineSet", scale(2)),
+}
+
+
+@pytest.fixture(scope="module")
+def gate(management: Management) -> Iterator[Gate]:
+    with gated(management) as gate:
+        yield gate
+
+
+@pytest.fixture(autouse=True)
+def _closed(gate: Gate) -> None:
+    gate.set_status({})
+
+
+def soon(seconds: float) -> str:
+    return f"{datetime.now(UTC) + timedelta(seconds=seconds):%FT%TZ}"  # noqa: TID251 - a real cluster has real time
+
+
+def permitted(gate: Gate, kind: str, expiry: str | None, **metadata: object) -> Object:
+    """Create an object, change its metadata, and give it a permit. Return the object."""
+    body = gate.manifest(kind, f"own-{uuid4().hex[:6]}")
+    gate.apply(body)
+    found = gate.must("PATCH", path_of(body), {"metadata": metadata})
+    gate.set_status(permit(kind, uid=found["metadata"]["uid"], expiresAt=expiry))
+    return body
+
+
+def attempt(gate: Gate, body: Object, change: Object, how: str = "patch", *, dry_run: bool = True) -> Answer:
+    """Send the change as a merge patch, a server-side apply or an update of the whole object."""
+    options = {"dry_run": "All"} if dry_run else {}
+    if how == "apply":
+        head = {"name": body["metadata"]["name"]} | change["metadata"]
+        applied = {"apiVersion": body["apiVersion"], "kind": body["kind"]} | change | {"metadata": head}
+        return gate.send("PATCH", path_of(body), applied, **APPLY, **options)
+    if how == "patch":
+        return gate.send("PATCH", path_of(body), change, **options)
+    while True:
+        whole = gate.must("GET", path_of(body))
+        whole["metadata"].setdefault("annotations", {}).update(change["metadata"]["annotations"])
+        whole["spec"] |= change.get("spec", {})
+        if (answer := gate.send("PUT", path_of(body), whole, **options)).code != 409:
+            return answer
+
+
+@pytest.mark.parametrize("write", WRITES)
+def test_every_kind_of_write_is_rejected_once_time_alone_has_expired_its_permit(gate: Gate, write: str) -> None:
+    """Nothing changes the object meanwhile, so all its stored managedFields are older than the expiry."""
+    kind, change = WRITES[write]
+    body = permitted(gate, kind, LATER, **TOUCH["metadata"])
+    assert [attempt(gate, body, change, how).code for how in ("patch", "apply", "update")] == [200] * 3
+    Event().wait(2)  # for the controllers' first writes
+    expiry = soon(2)
+    gate.set_status(permit(kind, uid=gate.must("GET", path_of(body))["metadata"]["uid"], expiresAt=expiry))
+    Event().wait(2)
+    stamps = [each["time"] for each in gate.must("GET", path_of(body))["metadata"]["managedFields"]]
+    assert max(stamps) < expiry
+    for how in ("patch", "apply", "update"):
+        for dry_run in (True, False):
+            answer = attempt(gate, body, change, how, dry_run=dry_run)
+            assert (answer.code, EXPIRED in answer.message) == (403, True), (how, dry_run, answer.message)
+
+
+def test_second_write_of_a_manager_within_one_second_has_a_clock(gate: Gate) -> None:
+    body = permitted(gate, "MachineSet", LATER)
+    for number in range(5):
+        gate.must("PATCH", path_of(body), {"metadata": {"annotations": {"example.org/touched": str(number)}}})
+        assert attempt(gate, body, scale(2)).code == 200
+
+
+def test_write_that_only_removes_the_replicas_field_has_no_clock(gate: Gate) -> None:
+    """It is not stamped, so its time would be stale. Cluster API's webhook defaults the field to 1."""
+    body, removal = permitted(gate, "MachineSet", None), {"spec": {"replicas": None}}
+    uid = gate.must("GET", path_of(body))["metadata"]["uid"]
+    for expiry, codes in ((None, [200, 200]), (LATER, [200, 403])):
+        gate.set_status(permit("MachineSet", uid=uid, floor=1, expiresAt=expiry))
+        assert [attempt(gate, body, change).code for change in (scale(1), removal)] == codes
+
+
+def test_stamp_in_the_future_does_not_expire_a_permit(gate: Gate) -> None:
+    fields = {"f:metadata": {"f:labels": {"f:cluster.x-k8s.io/cluster-name": {}}}}
+    entry = {"manager": "skewed", "operation": "Update", "apiVersion": "cluster.x-k8s.io/v1beta2", "time": LATER}
+    body = permitted(gate, "Machine", soon(600), managedFields=[entry | {"fieldsType": "FieldsV1", "fieldsV1": fields}])
+    Event().wait(2)  # for the controllers' first writes
+    answer = attempt(gate, body, LEAVE)
+    assert answer.code == 200, answer.message
+    assert LATER in [each["time"] for each in answer.body["metadata"]["managedFields"]]
+
+
+def test_without_managed_fields_only_a_permit_without_an_expiry_is_valid(gate: Gate, management: Management) -> None:
+    assert attempt(gate, permitted(gate, "Machine", None, managedFields=[{}]), LEAVE).code == 200
+    body = permitted(gate, "Machine", LATER, managedFields=[{}])
+    answer = attempt(gate, body, LEAVE)
+    assert (answer.code, NO_CLOCK in answer.message) == (403, True), answer.message
+    management.run("sh", "-c", f"NS={gate.namespace} MACHINE={body['metadata']['name']}; {restore_command()}")
+    assert attempt(gate, body, LEAVE).code == 200
+
+
+def restore_command() -> str:
+    (line,) = (
+        each for each in (ROOT / "docs/stop-and-override.md").read_text().splitlines() if "--server-side" in each
+    )
+    return line
+
+
+@pytest.mark.parametrize("target", ["Cluster/a", "MachineDeployment/workers", "MachineSet/a"])
+@pytest.mark.parametrize(("expiry", "code"), [(THEN, 403), (LATER, 200)])
+def test_override_ends_at_its_expiry(gate: Gate, target: str, expiry: str, code: int) -> None:
+    assert Case(SET, scale(2), override(target, expiresAt=expiry, generation=1, floor=2)).play(gate).code == code
+
+
+TIES = {
+    "all expired": (THEN, {"expiresAt": THEN}, True),
+    "revoked": (THEN, {"expiresAt": LATER, "revokedAt": THEN}, True),
+    "renewed permit": (THEN, {"expiresAt": LATER}, False),
+    "permit without an expiry": (THEN, {}, False),
+    "grant is pending": (LATER, {"expiresAt": THEN}, False),
+    "tie without an expiry": (None, {"expiresAt": THEN}, False),
+}
+
+
+@pytest.mark.parametrize("name", TIES)
+def test_pool_takes_a_new_spec_once_its_tie_and_its_permit_have_expired(gate: Gate, name: str) -> None:
+    until, entry, is_free = TIES[name]
+    status = PINNED | {"currentSetsExpireAt": until} | permit("MachineSet", **entry)
+    codes = [case.play(gate).code for case in (NewSet(status), Case(SET, REVISE, status))]
+    assert codes == ([201, 200] if is_free else [403, 403])
+
+
+@pytest.mark.parametrize(
+    ("expiry", "change", "code"),
+    [
+        (soon(86400), {"expiresAt": LATER}, 200),
+        (THEN, {"expiresAt": LATER}, 422),
+        (THEN, {}, 422),
+        (THEN, {"expiresAt": THEN, "revokedAt": THEN}, 200),
+        (THEN, {"expiresAt": LATER, "grantedAt": "2026-01-02T00:00:00Z"}, 200),
+    ],
+    ids=["in time", "late", "expiry removed", "revocation", "new grant"],
+)
+def test_renewal_that_arrives_after_the_expiry_is_rejected(gate: Gate, expiry: str, change: Object, code: int) -> None:
+    gate.set_status(permit("Machine", expiresAt=expiry))
+    answer = gate.send("PATCH", gate.status_path, {"status": permit("Machine", **change)})
+    assert (answer.code, "cannot be renewed" in answer.message) == (code, code == 422), answer.message
+
+
+def test_probe_proves_the_clock_only_while_the_rollout_permit_has_managed_fields(
+    gate: Gate, management: Management
+) -> None:
+    with closing(Client(connect(str(management.kubeconfig)))) as client:
+
+        def found() -> Enforcement:
+            gate.set_status({})
+            return enforcement(client, client, read_gate(client, gate.namespace, "a"))
+
+        assert found() == Enforcement(None, None)
+        gate.must("PATCH", path_of(gate.permits[0]), {"metadata": {"managedFields": [{}]}})
+        try:
+            blind = found()
+        finally:
+            gate.apply(*gate.permits)
+        assert (blind.problem, "managedFields" in blind.no_expiry, found().no_expiry) == (None, True, None)

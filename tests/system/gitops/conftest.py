@@ -1,0 +1,64 @@
+"""One repository and one workload cluster for all tests. Each test leaves the cluster up to date and the gate closed.
+
+A management cluster that is already running is reused and left running. CAPI_ROLLOUT_KEEP=1 keeps a new one too.
+"""
+
+import os
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from ci.cluster import lifecycle, pods
+from ci.cluster.settings import KUBECONFIG
+from tests.system.cluster.gate.judge import judging
+from tests.system.cluster.gate.lab import CLUSTER, Lab
+from tests.system.cluster.management import TALOS_LAB, Management
+from tests.system.gitops import provision
+from tests.system.gitops.argocd import ArgoCd
+from tests.system.gitops.installation import Installation
+from tests.system.gitops.repository import Repository, install_wheel
+
+
+@contextmanager
+def running(level: str, folder: Path) -> Iterator[Management]:
+    _, reused = lifecycle.status()
+    try:
+        lifecycle.up(level, TALOS_LAB)
+        image = pods.step_image()
+        yield Management(KUBECONFIG, folder, image.reference, image.manifest, image.archive)
+    finally:
+        if not reused and os.environ.get("CAPI_ROLLOUT_KEEP") != "1":
+            lifecycle.down(purge=False)
+
+
+@pytest.fixture(scope="session")
+def management(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Management]:
+    with running("gitops", tmp_path_factory.mktemp("gitops")) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def repository(management: Management, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Repository]:
+    namespace = f"gitops-{secrets.token_hex(3)}"
+    programs = install_wheel(tmp_path_factory.mktemp("wheel"))
+    created = Repository(management.folder, programs, provision.config(namespace, management.image))
+    try:
+        provision.install(management, created, namespace)
+        yield created
+    finally:
+        print(*ArgoCd(management).evidence(), sep="\n")
+        ArgoCd(management).remove_all()
+        provision.uninstall(management, namespace, "sensors,eventsources,workflows,clusters")
+
+
+@pytest.fixture
+def site(management: Management, repository: Repository) -> Iterator[Installation]:
+    """Yield the test cluster that Argo CD manages, with a new watch that records its Machines."""
+    namespace, argocd = repository.config["argo"]["namespace"], ArgoCd(management)
+    with judging(management.api, namespace, CLUSTER) as judge:
+        lab = Lab(management, namespace, repository.path / "rollout.yaml", {}, judge)
+        yield Installation(repository, argocd, lab)
+        print(*lab.evidence(), *argocd.evidence(), sep="\n")

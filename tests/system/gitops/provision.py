@@ -1,0 +1,107 @@
+"""Fill a new GitOps repository, and let Argo CD create the orchestrator and a Talos cluster from it."""
+
+from pathlib import Path
+
+import yaml
+
+from ci.cluster import gitops
+from ci.cluster.lab import manifest
+from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB
+from tests.system.cluster.gate.verdict import is_available
+from tests.system.cluster.labs import without_surplus
+from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
+from tests.system.gitops.argocd import ArgoCd
+from tests.system.gitops.installation import REPLICAS
+from tests.system.gitops.repository import Repository
+
+
+def config(namespace: str, image: str) -> Object:
+    name, _, tag = image.rpartition(":")
+    pools = {
+        pool: {"name": pool, "replicas": replicas, "machineTemplate": f"{CLUSTER}-machine"}
+        for pool, replicas in REPLICAS.items()
+    }
+    cluster = {
+        "name": CLUSTER,
+        "namespace": namespace,
+        "overlay": CLUSTER,
+        "controlPlane": pools[CP],
+        "workers": [pools[WEB]],
+        "infrastructure": yaml.safe_load(SITE.read_text())["clusters"][0]["infrastructure"],
+    }
+    return {
+        "enforce": True,
+        "argo": {"namespace": namespace},
+        "image": {"name": name, "tag": tag},
+        "defaults": {"version": "v1.35.0", "talosVersion": "v1.12"},
+        "clusters": [cluster],
+    }
+
+
+def install(management: Management, repository: Repository, namespace: str) -> None:
+    repository.shell("git init --quiet")
+    repository.export()
+    add_own_files(repository.overlay, namespace)
+    revision, argocd = repository.commit(), ArgoCd(management)
+    health = "overlay/management/argo-cd/argocd-cm-health.yaml"
+    repository.shell(f"kubectl -n {gitops.NAMESPACE} patch configmap argocd-cm --patch-file {health}")
+
+    argocd.add(repository.path, "platform")
+    argocd.sync(revision)
+    management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
+    for folder in ("argo-workflows", "capi-rollout", CLUSTER):
+        argocd.add(repository.path, folder)
+    argocd.sync(revision)
+    _wait_idle(management, namespace)
+    argocd.wait_healthy()
+
+
+def add_own_files(overlay: Path, namespace: str) -> None:
+    """Write the manifests that `export` leaves to the user: Namespace, EventBus, Cluster and infrastructure."""
+    metadata = {"name": namespace, "labels": {"app.kubernetes.io/part-of": "platform"}}
+    platform = [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}, gitops.BUS.event_bus(namespace)]
+    (overlay / "platform").mkdir()
+    (overlay / "platform/platform.yaml").write_text(yaml.safe_dump_all(platform))
+
+    lab = {each["kind"]: each for each in yaml.safe_load_all(manifest("talos", CLUSTER, namespace))}
+    lab["Cluster"]["metadata"]["annotations"] = {"lab.talos/node-ready": "10s"}
+    lab["DevMachineTemplate"]["metadata"]["annotations"] = {"argocd.argoproj.io/sync-wave": "-2"}
+    # The provider's webhook normalizes this duration, which Argo CD would report as drift.
+    backend = lab["DevMachineTemplate"]["spec"]["template"]["spec"]["backend"]["inMemory"]
+    backend["node"]["provisioning"]["startupDuration"] = "1h0m0s"
+    own = [lab[kind] for kind in ("Cluster", "DevCluster", "DevMachineTemplate")]
+    (overlay / CLUSTER / "cluster.yaml").write_text(yaml.safe_dump_all(own))
+    path = overlay / CLUSTER / "kustomization.yaml"
+    kustomization = yaml.safe_load(path.read_text())
+    kustomization["resources"].append("cluster.yaml")
+    path.write_text(yaml.safe_dump(kustomization))
+
+
+def wait_ready(management: Management, namespace: str) -> None:
+    def ready() -> bool:
+        without_surplus(management, CLUSTER, namespace, REPLICAS[CP])
+        machines = management.list("machines", namespace)
+        return len(machines) == sum(REPLICAS.values()) and all(map(is_available, machines))
+
+    wait_for_lab("the machines to be Ready", ready, 300, 3)
+
+
+def _wait_idle(management: Management, namespace: str) -> None:
+    def idle() -> bool:
+        return all(each.get("status", {}).get("phase") in ENDED for each in management.list("workflows", namespace))
+
+    wait_ready(management, namespace)
+    management.kubectl("-n", namespace, "wait", "deployments", "--all", "--for=condition=Available", "--timeout=180s")
+    wait_for("the run for the new control plane to end", idle, 180, 2)
+
+
+def uninstall(management: Management, namespace: str, kinds: str) -> None:
+    """Delete the gate's admission policy, the objects of `kinds`, then the namespace.
+
+    The RolloutPermit CRD stays, because other tests share it.
+    """
+    policy = f"capi-rollout-gate.{namespace}"
+    gate = f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"
+    management.kubectl("delete", *gate, "--ignore-not-found")
+    management.kubectl("-n", namespace, "delete", kinds, "--all", "--timeout=300s")
+    management.kubectl("delete", "namespace", namespace, "--ignore-not-found", "--wait=false")

@@ -1,0 +1,118 @@
+"""CloudNativePG on the workers' disks, installed as its users do: from its release manifest."""
+
+import json
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from pathlib import Path
+from string import Template
+
+import yaml
+
+from ci.cluster import render
+from ci.cluster.kind.offline import upgradable
+from ci.cluster.settings import pins
+from tests.system.nodes.client import Gauge, Repeated, Server, Writer
+from tests.system.nodes.lab import Lab, Object, holds, log, wait_for
+from tests.system.nodes.observation import Figures
+from tests.system.nodes.sql import Rows
+
+PORT = 30432
+"""The primary's port on every node."""
+
+
+def manifest(name: str, **values: object) -> str:
+    return Template(Path(__file__).with_name(name).read_text()).substitute(values)
+
+
+def operator() -> str:
+    """Return the release manifest with the local image, and without the CPU limit, which is for an idle machine."""
+    version = pins()["CNPG_VERSION"]
+    folder = render.module_folder("github.com/cloudnative-pg/cloudnative-pg", version)
+    release = Path(folder, f"releases/cnpg-{version[1:]}.yaml").read_text()
+    release = release.replace(f"ghcr.io/cloudnative-pg/cloudnative-pg:{version[1:]}", upgradable.OPERATOR)
+    objects = list(yaml.load_all(release, yaml.CSafeLoader))
+    (deployment,) = (each for each in objects if each["kind"] == "Deployment")
+    deployment["spec"]["template"]["spec"]["containers"][0] |= {"imagePullPolicy": "Never", "resources": {}}
+    return render.as_list(objects)
+
+
+@contextmanager
+def running(lab: Lab) -> Iterator[None]:
+    """Start DNS, the operator and the database, unless they run. New workers get a volume until the block ends."""
+    cluster = replace(lab.workload, namespace="")
+    cluster("apply", "-f", "-", stdin=manifest("dns.yaml", image=upgradable.COREDNS))
+    cluster("apply", "--server-side", "-f", "-", stdin=operator())
+    database = manifest("database.yaml", image=upgradable.POSTGRES, port=PORT)
+    wait_for("the operator accepts the database", lambda: cluster("apply", "-f", "-", stdin=database))
+    with closing(Server(lab.api_address, lab.api_tls())) as api, Provisioner(api):
+        wait_for("the database is healthy", lambda: is_healthy(lab))
+        yield
+
+
+def remove(lab: Lab) -> None:
+    """Remove the database and the operator, which would hold the workers in later tests."""
+    lab.workload("delete", "--cascade=foreground", "clusters.postgresql.cnpg.io/db")
+    replace(lab.workload, namespace="")("delete", "-f", "-", stdin=operator())
+
+
+def is_healthy(lab: Lab) -> bool:
+    status = lab.workload.get("clusters.postgresql.cnpg.io/db").get("status", {})
+    return (status.get("phase"), status.get("readyInstances")) == ("Cluster in healthy state", 3)
+
+
+class Provisioner(Repeated):
+    """Gives each worker one `local` PersistentVolume when its Node appears, as a static provisioner does."""
+
+    def __init__(self, api: Server) -> None:
+        super().__init__(pause=3)
+        self._api = api
+
+    def step(self) -> None:
+        known = {each["metadata"]["name"] for each in self._api.call("/api/v1/persistentvolumes")["items"]}
+        for node in self._api.call("/api/v1/nodes")["items"]:
+            name = node["metadata"]["name"]
+            if "-workers-" in name and name not in known:
+                self._api.call("/api/v1/persistentvolumes", volume(name))
+
+
+def volume(node: str) -> Object:
+    here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+    spec = {
+        "storageClassName": "local",
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "local": {"path": "/var/lib/local-volume"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
+    }
+    return {"metadata": {"name": node}, "spec": spec}
+
+
+def ready_instances(api: Server) -> int:
+    pods = api.call("/api/v1/namespaces/default/pods?labelSelector=cnpg.io/podRole=instance")["items"]
+    return sum(holds(each, "Ready") and "deletionTimestamp" not in each["metadata"] for each in pods)
+
+
+@contextmanager
+def written_to(lab: Lab) -> Iterator[Figures]:
+    """Commit rows throughout the block, then read them back. Yield figures that are filled in at its end."""
+    figures: Figures = {}
+    timeline = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
+    with (
+        closing(Rows(lambda: [(each, PORT) for each in reversed(lab.addresses("workers"))])) as rows,
+        closing(Server(lab.api_address, lab.api_tls())) as api,
+    ):
+        rows.create()
+        first = int(rows.execute(timeline)[0][0], 16)
+        with Writer(rows) as writer, Gauge(lambda: ready_instances(api)) as ready:
+            yield figures
+        figures |= {
+            "rows": len(writer.acknowledged),
+            "lost": len(writer.lost()),
+            "longest gap": round(writer.longest_gap(), 1),
+            "promotions": int(rows.execute(timeline)[0][0], 16) - first,
+            "fewest instances": min(ready.samples),
+            "instances": ready.samples[-1],
+        }
+        rows.execute("DROP TABLE written")
+    log(f"figures of the database: {json.dumps(figures)}")
