@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.bench.manifests import LAYOUTS, Files
+from tests.meta.bench.manifests import LAYOUTS, Files
 from tests.support.verify.trees import report, written
 
 STEP = 24

@@ -1,0 +1,48 @@
+"""Poll and evaluate the Cluster at each URL argument as a step does, and print the seconds and MiB as JSON."""
+
+import json
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+from guards.core.rollout.advance import advance
+from guards.core.rollout.decide import decide
+from guards.core.rollout.messages.log_lines import lines, progress
+from guards.core.run_state import RunState
+from guards.kube.api.client import Client
+from guards.kube.api.endpoint import Connection, Endpoint
+from guards.kube.capi.observe import Observer
+from guards.parameters import Parameters, Scope
+from tests.meta.bench.table import computed
+
+
+def peak() -> float:
+    """Return this process's peak memory in MiB. getrusage is not used, because it inherits the parent's peak."""
+    status = Path("/proc/self/status").read_text().split("VmHWM:")[1]
+    return int(status.split()[0]) / 1024
+
+
+def main(url: str) -> None:
+    parameters = Parameters.model_validate({"clusterName": "homelab"})
+    client = Client(Connection("bench", "default", lambda: Endpoint(url)))
+    observer = Observer(client, client, parameters)
+    found = {"idle": peak(), "first": computed(observer.poll, 1), "next": computed(observer.poll, 1)}
+    snapshot = observer.poll()
+    odd = [machine for machine in snapshot.machines if machine.foreign or machine.outdated]
+    assert not odd, odd[0]
+    memory = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory
+
+    def judge() -> None:
+        again = replace(snapshot)  # a fresh copy, with nothing cached
+        poll = advance(memory, again, parameters)
+        lines(decide(poll, Scope.WORKERS))
+        progress(poll)
+
+    found["decision"] = computed(judge, 15)
+    client.close()
+    print(json.dumps(found | {"memory": peak(), "machines": len(snapshot.machines)}))
+
+
+if __name__ == "__main__":
+    for each in sys.argv[1:]:
+        main(each)

@@ -1,0 +1,59 @@
+"""The README is accurate: its commands run, except those that need a cluster or a network.
+
+Its links are checked with the other docs.
+"""
+
+import os
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.meta.docs.test_docs import MANUAL
+
+ROOT = Path(__file__).parents[3]
+README = (ROOT / "README.md").read_text(encoding="utf-8")
+SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
+NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "docker")
+
+
+def runnable() -> list[str]:
+    return [line for line in SHELL if not line.startswith(NEEDS_CLUSTER)]
+
+
+def persons_shell() -> dict[str, str]:
+    """Return a new user's environment, without the project's virtualenv on PATH."""
+    path = [each for each in os.environ["PATH"].split(":") if not Path(each, "ruff").exists()]
+    return {key: value for key, value in os.environ.items() if key != "VIRTUAL_ENV"} | {"PATH": ":".join(path)}
+
+
+def test_readme_begins_with_the_demo_and_test_commands() -> None:
+    first = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)[0].splitlines()
+    assert [line.split()[0] for line in first] == ["scripts/demo", "scripts/test"]
+
+
+def test_readme_shows_the_commands_of_the_installation_page() -> None:
+    page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
+    assert re.findall(r"```sh\n.*?```", page, re.DOTALL)[0] in README
+
+
+def test_readme_table_lists_every_docs_page() -> None:
+    table = README.partition("## Documentation")[2]
+    assert [page.name for page in MANUAL if f"](docs/{page.name})" not in table] == []
+
+
+@pytest.mark.thorough
+def test_readme_commands_run_and_demo_prints_the_output_shown() -> None:
+    """Run the README's commands in order, in one shell, from the repository root.
+
+    Files that they write must be identical to the committed ones.
+    """
+    shell = ["bash", "-exc", "\n".join(runnable())]
+    done = subprocess.run(
+        shell, cwd=ROOT, env=persons_shell(), capture_output=True, text=True, check=False, timeout=600
+    )
+    assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
+    assert done.stderr.count("\n+ ") >= len(runnable()) - 1
+    shown = re.findall(r"```\n(slow-nodes: .*?)```", README, re.DOTALL)
+    assert [text in done.stdout for text in shown] == [True]

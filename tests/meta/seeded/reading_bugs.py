@@ -1,0 +1,133 @@
+"""Seeded bugs in reading Cluster API objects: whether a machine is up to date, and which objects may be read to decide
+that.
+"""
+
+from tests.meta.seeded.bug import Bug
+
+TEMPLATES, REFERENCES, SETS = (
+    "guards/kube/capi/templates.py",
+    "guards/kube/capi/references.py",
+    "guards/kube/capi/machine_sets.py",
+)
+ASSEMBLE, MACHINES, ROWS = "guards/kube/capi/assemble.py", "guards/kube/capi/machines.py", "guards/kube/capi/rows.py"
+UPDATES = "guards/kube/capi/updates.py"
+LISTINGS, KINDS, OBSERVE = (
+    "guards/kube/capi/listings.py",
+    "guards/kube/capi/infrastructure.py",
+    "guards/kube/capi/observe.py",
+)
+ACCESS, PERMISSIONS, SITE = "guards/kube/access.py", "guards/kube/api/permissions.py", "workflows/site/keys.py"
+CLIENT, LISTS, FIELDS = "guards/kube/api/client.py", "guards/kube/api/lists.py", "guards/kube/fields.py"
+RUN, CALLS = "guards/runner/loop.py", "guards/kube/api/calls.py"
+STORMS = "tests/guards/simulator/test_storms.py::"
+EQUAL = "tests/guards/kube/capi/test_templates.py::test_"
+CHOICE = "tests/guards/kube/capi/test_machine_sets.py::test_"
+AFTER = "tests/guards/kube/capi/test_machine_sets.py::test_"
+GRANTED = "tests/guards/kube/capi/test_observe.py::test_"
+NO_KIND = "tests/workflows/site/test_site.py::test_"
+UNMET = "tests/guards/kube/capi/test_rows.py::test_"
+ADDRESSES = "tests/guards/kube/capi/test_rows.py::test_"
+FOLLOWED = "tests/guards/kube/capi/test_observe.py::test_"
+OLDER = "tests/guards/kube/api/test_lists.py::test_"
+
+BUGS = (
+    Bug("raw-values-typed", TEMPLATES, '_patches(value) if key == "configPatches" else _typed(value)', "_typed(value)", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
+    Bug("absent-value-untold", TEMPLATES, '_canonical(entry.get("value"))', '_canonical(entry.get("value", ""))', EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
+    Bug("typed-empty-a-value", TEMPLATES, "for key, entry in fields.items() if not _is_empty(entry)}", "for key, entry in fields.items()}", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
+    Bug("empty-list-untold", TEMPLATES, "if value == [] or (", "if (",
+        "tests/guards/kube/capi/test_templates.py::test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list"),
+    Bug("empty-list-known", ASSEMBLE, "(*rows.unknown, *assessment.unknown)", "rows.unknown",
+        "tests/guards/kube/capi/test_assemble.py::test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up_to_date"),
+    Bug("secret-not-compared", TEMPLATES, "if have.data_secret != want.data_secret:", "if False:",
+        "tests/guards/kube/capi/test_templates.py::test_changing_one_field_that_triggers_a_rollout_is_reported_as_exactly_one_difference"),
+    Bug("group-not-compared", REFERENCES, 'group=text(item, *path, "apiGroup") or group', 'group=""',
+        "tests/guards/kube/capi/test_templates.py::test_changed_api_group_of_reference_is_a_difference"),
+    Bug("reference-version-compared", "guards/shared/values.py", "compare=False", "compare=True",
+        "tests/guards/kube/capi/test_templates.py::test_changed_api_version_or_namespace_of_reference_is_not_a_difference"),
+    Bug("every-equal-set-current", SETS, "elif current is not None:", "elif False:", CHOICE + "current_machine_set_is_the_one_that_cluster_api_would_choose"),
+    Bug("smallest-set-current", SETS, "(-one.replicas, one.created_at", "(one.replicas, one.created_at", CHOICE + "current_machine_set_is_the_one_that_cluster_api_would_choose"),
+    Bug("youngest-set-current", SETS, "one.created_at, one.name))", "-one.created_at.timestamp(), one.name))", CHOICE + "current_machine_set_is_the_one_that_cluster_api_would_choose"),
+    Bug("rollout-after-at-once", SETS, "one.created_at < after <= now", "one.created_at < after", AFTER + "rollout_after_outdates_older_machine_sets_once_reached"),
+    Bug("rollout-after-same-second", SETS, "one.created_at < after <= now", "one.created_at <= after <= now", AFTER + "rollout_after_outdates_older_machine_sets_once_reached"),
+    Bug("rollout-after-own-clock", ASSEMBLE, "_owners(rows, taken_at + server_ahead)", "_owners(rows, taken_at)",
+        "tests/guards/kube/capi/test_assemble.py::test_rollout_after_time_is_compared_with_the_api_server_clock"),
+    Bug("unlisted-is-gone", LISTINGS, "in needed.items() if key not in known)", "in needed.items() if False)",
+        "tests/guards/kube/capi/test_observe.py::test_outdated_machine_is_detected_even_if_its_config_or_infrastructure_lacks_the_cluster_label"),
+    Bug("deleting-compared", OBSERVE, "if row.control_plane and row.deleting_since is None]", "if row.control_plane]",
+        "tests/guards/kube/capi/test_observe.py::test_infrastructure_of_deleting_machine_is_not_fetched"),
+    Bug("not-granted-is-equal", KINDS, "                reasons.append(str(reason))\n", "                str(reason)\n", GRANTED + "poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines"),
+    Bug("permissions-of-kinds-unasked", KINDS, "            if not missing:\n", "            if True:\n", GRANTED + "poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines"),
+    Bug("wanted-kind-unread", OBSERVE, ".origins([kind, *(row.infrastructure for row in living)])",
+        ".origins([*(row.infrastructure for row in living)])", GRANTED + "poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines"),
+    Bug("denied-for-ever", OBSERVE, "            self._infrastructure.ask_again()\n", "",
+        "tests/guards/kube/capi/test_observe.py::test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh"),
+    Bug("taken-away-is-77", KINDS, "        except Forbidden as error:", "        except ZeroDivisionError as error:",
+        "tests/guards/kube/capi/test_observe.py::test_pool_state_becomes_unknown_if_the_run_loses_rbac_access_to_its_infrastructure_machines"),
+    Bug("not-served-is-78", KINDS, "        except NotServed as error:\n            kind = infra", "        except ZeroDivisionError as error:\n            kind = infra",
+        "tests/guards/kube/capi/test_observe.py::test_pool_state_is_unknown_if_its_infrastructure_kind_is_not_installed_and_the_provider_is_named"),
+    Bug("anything-is-read", KINDS, "if reason := no_infrastructure(sample.group, sample.kind):", "if reason := None:",
+        "tests/guards/kube/capi/test_observe.py::test_poll_does_not_follow_an_infrastructure_ref_that_points_to_another_kind_such_as_a_secret"),
+    Bug("infrastructure-version-kept", KINDS, "            kind = self._served(sample)  # that", "            pass  # that",
+        "tests/guards/kube/capi/test_observe.py::test_poll_switches_to_new_api_version_of_infrastructure_kind_when_old_one_is_removed"),
+    Bug("any-group", ACCESS, "if not INFRASTRUCTURE_GROUP.fullmatch(group):", "if not group:", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
+    Bug("group-begins-well", ACCESS, "INFRASTRUCTURE_GROUP.fullmatch(group)", "INFRASTRUCTURE_GROUP.match(group)", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
+    Bug("secrets-granted", ACCESS, ' or kind == "Secret"', "", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
+    Bug("template-of-others", "workflows/site/clusters.py", 'if self.templates != f"{self.machines}Template":', "if False:",
+        "tests/workflows/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
+    Bug("first-kind-granted", SITE, "for each in cluster.infrastructure)", "for each in cluster.infrastructure[:1])",
+        "tests/workflows/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),
+    Bug("every-lease", ACCESS, "LEASE_NAMED, leases),", "LEASE_NAMED),",
+        "tests/workflows/manifests/test_rbac.py::test_lease_get_and_update_are_limited_to_configured_cluster_names"),
+    Bug("lease-asked-without-name", PERMISSIONS, "(LEASE_NAMED, name)", '(LEASE_NAMED, "")',
+        "tests/guards/steps/test_steps.py::test_last_log_line_is_the_status_message"),
+    Bug("names-ignored", ACCESS, "meant = not self.names or name in self.names", "meant = True",
+        "tests/guards/simulator/test_ports.py::test_permission_with_resource_name_applies_only_to_that_name"),
+    Bug("review-without-name", "guards/kube/api/reviews.py", 'attributes |= {"name": name} if name else {}', "",
+        "tests/guards/kube/api/test_reviews.py::test_access_review_request_names_the_resource_and_the_service_account_with_its_groups"),
+    Bug("version-of-the-question", LISTINGS, "version = served_at(item, kind)", "version = kind.versions[0]", FOLLOWED + "change_of_served_api_version_is_followed_at_next_poll"),
+    Bug("get-at-the-old-version", CLIENT, "return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))",
+        "return self._get(kind, self.served_version(kind), namespace, name)", FOLLOWED + "change_of_served_api_version_is_followed_at_next_poll"),
+    Bug("in-place-unseen", UPDATES, "if annotation(item, UPDATE_IN_PROGRESS) is not None:", "if False:",
+        "tests/guards/kube/capi/test_rows.py::test_in_place_update_is_detected_from_update_in_progress_or_pending_hooks_annotation"),
+    Bug("pending-hook-unseen", UPDATES, "return UPDATE_MACHINE in _listed(item, PENDING_HOOKS)", "return False",
+        "tests/guards/kube/capi/test_rows.py::test_in_place_update_is_detected_from_update_in_progress_or_pending_hooks_annotation"),
+    Bug("unread-is-down", ASSEMBLE, "unread=sight is None and row.only_old_conditions and bool(row.node)", "unread=False",
+        "tests/guards/kube/capi/test_assemble.py::test_readiness_of_a_v1beta2_machine_is_unknown_if_it_has_only_legacy_conditions"),
+    Bug("new-machine-unread", ASSEMBLE, " and row.only_old_conditions and bool(row.node)", " and row.only_old_conditions",
+        "tests/guards/kube/capi/test_assemble.py::test_machine_without_a_node_or_without_conditions_has_unknown_readiness"),
+    Bug("stands-in-for-ever", ASSEMBLE, "(row.stand_in if before_1_9 else None)", "row.stand_in",
+        "tests/guards/kube/capi/test_assemble.py::test_v1beta1_conditions_are_ignored_once_any_machine_has_v1beta2_conditions"),
+    Bug("available-is-ready", MACHINES, 'healthy, condition(item, where, "Available").status)', "healthy, ready.status)",
+        "tests/guards/kube/capi/test_machine_readiness.py::test_machine_is_ready_but_not_available_while_it_waits_for_min_ready_seconds"),
+    Bug("min-ready-elsewhere", ROWS, 'if version == "v1beta2" else ("spec", "minReadySeconds")', 'if version else ("spec", "minReadySeconds")',
+        "tests/guards/kube/capi/test_rows.py::test_min_ready_seconds_and_readiness_gates_are_parsed"),
+    Bug("gates-unseen", ASSEMBLE, "gated=row.gates or ", "gated=",
+        "tests/guards/kube/capi/test_assemble.py::test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates"),
+    Bug("unknown-is-met", MACHINES, "elif found.status is not Ready.TRUE:", "elif found.status is Ready.FALSE:", UNMET + "required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing"),
+    Bug("missing-is-met", MACHINES, '            yield f"{kind} is missing"\n', "            pass\n", UNMET + "required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing"),
+    Bug("requirement-forgotten", OBSERVE, "rows.machine_row(item, version, self.parameters.required_conditions)", "rows.machine_row(item, version)",
+        "tests/guards/kube/capi/test_observe.py::test_every_machine_is_checked_against_the_required_conditions_parameter"),
+    Bug("any-address", MACHINES, "return filter(is_ip, ", "return iter(", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
+    Bug("any-host-name", MACHINES, "if _HOST_NAME.fullmatch(name))", "if name)", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
+    Bug("every-look-whole", OBSERVE, "whole = not self.kinds", "whole = True",
+        "tests/guards/kube/capi/test_observe.py::test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind"),
+    Bug("restore-unsaid", OBSERVE, "restored=self.cluster.went_back()", 'restored=""',
+        "tests/guards/kube/capi/test_observe.py::test_polls_keep_reporting_a_restore_from_backup_after_a_resource_version_has_decreased"),
+    Bug("older-list-forgotten", LISTS, "            self._fell_behind(stale)\n", "",
+        OLDER + "client_still_reports_an_earlier_stale_list_response_after_the_server_has_caught_up"),
+    Bug("older-object-unseen", LISTS, "if int(version) < newest:", "if False:", OLDER + "client_detects_that_an_objects_resource_version_is_lower_than_in_an_earlier_response"),
+    Bug("storm-of-reads", CLIENT, "still = min(self.reads.owed(), seconds)", "still = 0.0",
+        "tests/guards/kube/test_pace.py::test_constant_changes_cause_at_most_two_reads_per_second"),
+    Bug("storm-of-lists", RUN, "still = min(self.observer.pace.owed(), seconds)", "still = 0.0",
+        STORMS + "test_event_storm_without_progress_causes_at_most_15_requests_a_minute"),
+    Bug("milestone-without-worth", RUN, "if poll.memory.progress != memory.progress:", "if False:",
+        STORMS + "test_step_polls_more_often_in_a_flood_of_watch_events_while_the_rollout_makes_progress"),
+    Bug("storm-of-watches", CLIENT, "max(self.reads.count(), self._watches.count())", "self.reads.count()",
+        "tests/guards/kube/api/test_watch.py::test_repeatedly_closed_watches_restart_at_most_twice_a_minute"),
+    Bug("retry-after-for-one-call", CALLS, "left = self._away_until - self.clock.monotonic()", "left = 0.0",
+        "tests/guards/kube/api/test_reads.py::test_retry_after_also_delays_later_calls"),
+    Bug("instant-crashes", FIELDS, "except (ValueError, OverflowError):", "except ZeroDivisionError:",
+        "tests/guards/kube/test_fields.py::test_reading_a_field_with_a_wrong_type_or_value_raises_malformed_error"),
+    Bug("seconds-without-bounds", FIELDS, "if not 0 <= value <= MAX_SECONDS:", "if False:",
+        "tests/guards/kube/capi/test_rows.py::test_out_of_range_or_non_integer_min_ready_seconds_is_malformed"),
+)  # fmt: skip

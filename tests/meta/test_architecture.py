@@ -1,0 +1,76 @@
+"""The import layers are respected, and the code that runs in pods imports few dependencies."""
+
+import ast
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+
+
+def python(*arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, *arguments]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    return subprocess.run(command, capture_output=True, text=True, cwd=ROOT, env=environment, check=False)
+
+
+@pytest.mark.thorough
+def test_import_linter_contracts_are_kept() -> None:
+    done = python("-c", "from importlinter.cli import lint_imports_command as run; run()")
+    assert done.returncode == 0, done.stdout
+    assert " 0 broken" in done.stdout
+
+
+@pytest.mark.thorough
+def test_core_imports_only_allowlisted_modules_without_io() -> None:
+    """The decision code in guards/core may import only listed modules. A denylist would miss new ways to do I/O."""
+    pure = "collections.abc contextlib dataclasses datetime enum functools hashlib ipaddress itertools json math "
+    pure += "operator re shlex statistics typing urllib.parse zoneinfo"
+    nodes = [node for file in (ROOT / "guards/core").rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
+    imported = {str(node.module) for node in nodes if isinstance(node, ast.ImportFrom)}
+    imported |= {each.name for node in nodes if isinstance(node, ast.Import) for each in node.names}
+    assert {name for name in imported if not name.startswith("guards.")} == set(pure.split())
+
+
+@pytest.mark.thorough
+def test_step_imports_no_cli_or_simulator_dependencies() -> None:
+    step = "guards.__main__, guards.start, guards.runner.remediator, guards.talos.client"
+    loaded = set(python("-c", f"import sys, {step}; print(*sys.modules)").stdout.split())
+    assert {"guards.steps", "guards.talos.client", "urllib3"} <= loaded
+    assert not loaded & {"hera", "typer", "rich", "kubernetes", "pathspec", "workflows", "guards.simulator"}
+
+
+@pytest.mark.thorough
+def test_supervising_step_loads_none_of_the_libraries_that_the_image_has_for_hooks() -> None:
+    """This imports every module that the step may load on demand. Only the storage steps run in other pods."""
+    files = [file.relative_to(ROOT).with_suffix("") for file in (ROOT / "guards").rglob("[a-z]*.py")]
+    parts = [file.parts for file in files if file.parts[1] != "simulator"]
+    modules = [".".join(each) for each in parts if each[1] != "storage" or each[-1] in ("copies", "profile")]
+    loaded = set(python("-c", f"import sys, {', '.join(modules)}; print(*sys.modules)").stdout.split())
+    assert {"guards.steps", "guards.kube.api.kubeconfig", "guards.storage.copies"} <= loaded
+    assert not loaded & {"kubernetes", "websocket", "aiohttp", "requests"}
+
+
+@pytest.mark.thorough
+def test_watch_only_step_does_not_import_remediation_code() -> None:
+    loaded = set(python("-c", "import sys, guards.start; print(*sys.modules)").stdout.split())
+    assert loaded & {"guards.steps", "guards.runner.remediator", "grpclib", "cryptography"} == {"guards.steps"}
+
+
+def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_installed_early() -> None:
+    probe = "import sys, guards.__main__; print(*sys.modules)"
+    assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
+
+
+def test_paths_in_architecture_page_exist_and_glossary_is_short() -> None:
+    """Every path in docs/architecture.md that has a folder exists, and the glossary is short enough to be read."""
+    page = (ROOT / "docs/architecture.md").read_text()
+    named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)
+    assert len(named) > 20
+    assert [path for path in named if not (ROOT / path).exists()] == []
+    words = page.partition("| Word | Meaning |")[2].splitlines()[2:]
+    assert 0 < len(words) <= 12

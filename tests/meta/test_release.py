@@ -1,0 +1,107 @@
+"""The release process: pinned GitHub Actions, and release notes that match the version."""
+
+import re
+import runpy
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+import yaml
+from packaging.requirements import Requirement
+
+from guards import __version__
+
+ROOT = Path(__file__).parents[2]
+DEPENDENCIES = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+WORKFLOWS = [ROOT / "action.yml", *sorted(ROOT.glob(".github/workflows/*.yml"))]
+
+
+@pytest.mark.parametrize("workflow", WORKFLOWS, ids=lambda path: path.name)
+def test_every_github_action_is_pinned_to_a_commit_with_a_version_comment(workflow: Path) -> None:
+    used = re.findall(r"uses: (.*)", workflow.read_text())
+    assert used
+    assert [each for each in used if not re.fullmatch(r"[\w/-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)] == []
+
+
+def test_release_workflow_installs_cosign_and_logs_in_before_it_pushes_and_signs_the_image() -> None:
+    text = (ROOT / ".github/workflows/release.yml").read_text()
+    order = [text.index(each) for each in ("cosign-installer", "cosign login", "--push", "cosign sign")]
+    assert order == sorted(order)
+
+
+def test_kubernetes_client_is_a_default_dependency_and_previously_released_pip_extras_still_exist() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert "kubernetes" in {each.partition(">")[0] for each in DEPENDENCIES}
+    assert {"kubeconfig", "workflows"} <= project["optional-dependencies"].keys()
+
+
+@pytest.mark.parametrize("config", ["rollout.yaml", "ci/cluster/site/rollout.yaml"])
+def test_the_example_configs_use_the_image_of_this_version(config: str) -> None:
+    assert yaml.safe_load((ROOT / config).read_text())["image"]["tag"] == __version__
+
+
+def notes(folder: Path, head: str, wanted: str) -> subprocess.CompletedProcess[str]:
+    """Run scripts/notes in a tree whose CHANGELOG.md has `head` as the version's heading."""
+    for name in ("scripts/notes", "guards/__init__.py"):
+        (folder / name).parent.mkdir()
+        shutil.copy(ROOT / name, folder / name)
+    heads = "## Unreleased\n\nNext.", f"{head}\n\n- This.", "## 0.0.1 – 2025-01-01\n\nOld."
+    (folder / "CHANGELOG.md").write_text("\n\n".join(heads))
+    return subprocess.run([folder / "scripts/notes", wanted], capture_output=True, text=True, check=False)
+
+
+def test_release_notes_are_the_changelog_section_of_the_version(tmp_path: Path) -> None:
+    done = notes(tmp_path, f"## {__version__} – 2026-01-31", __version__)
+    assert (done.returncode, done.stdout.strip(), done.stderr) == (0, "- This.", "")
+
+
+def test_release_notes_fail_if_changelog_heading_has_no_date(tmp_path: Path) -> None:
+    done = notes(tmp_path, f"## {__version__} – not released yet", __version__)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "CHANGELOG.md" in done.stderr
+
+
+def test_release_notes_fail_if_tag_differs_from_package_version(tmp_path: Path) -> None:
+    done = notes(tmp_path, "## 9.9.9 – 2026-01-31", "9.9.9")
+    assert (done.returncode, done.stdout) == (1, "")
+    assert __version__ in done.stderr
+
+
+@pytest.mark.thorough
+def test_uv_lock_uses_only_pypi_and_agrees_with_pyproject_and_the_image_requirements() -> None:
+    text = (ROOT / "uv.lock").read_text()
+    assert set(re.findall(r"://([^/]+)", text)) == {"pypi.org", "files.pythonhosted.org"}
+    locked = {each["name"]: each for each in tomllib.loads(text)["package"]}
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    for line in (*DEPENDENCIES, *project["optional-dependencies"]["dev"]):
+        wanted = Requirement(line)
+        assert locked[wanted.name.lower()]["version"] in wanted.specifier, "run uv lock"
+    image = re.findall(r"^([\w.-]+)==(\S+)", (ROOT / "ci/image/requirements.lock").read_text(), re.MULTILINE)
+    assert image
+    assert image == [(name, locked[name]["version"]) for name, _ in image]
+
+
+@pytest.mark.parametrize(
+    ("platform", "tag", "has_cel"),
+    [
+        ("linux", "manylinux_2_28_x86_64", True),
+        ("linux", "manylinux_2_17_x86_64", False),
+        ("linux", "musllinux_1_2_x86_64", False),
+        ("darwin", "macosx_14_0_arm64", True),
+    ],
+)
+def test_package_depends_on_cel_expr_python_only_on_platforms_that_have_a_wheel_for_it(
+    platform: str, tag: str, has_cel: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    interface = SimpleNamespace(MetadataHookInterface=object)  # hatchling exists only in a build environment
+    monkeypatch.setitem(sys.modules, "hatchling.metadata.plugin.interface", interface)
+    monkeypatch.setattr("packaging.tags.platform_tags", lambda: iter([tag]))
+    monkeypatch.setattr(sys, "platform", platform)
+    hook, metadata = runpy.run_path(str(ROOT / "hatch_build.py"))["Dependencies"](), {"dependencies": DEPENDENCIES}
+    hook.update(metadata)
+    left_out = {Requirement(each).name for each in DEPENDENCIES if each not in metadata["dependencies"]}
+    assert left_out == (set() if has_cel else {"cel-expr-python"})
