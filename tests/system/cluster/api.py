@@ -1,6 +1,7 @@
 """An in-process Kubernetes API client for tests, because each kubectl call costs half a second of CPU."""
 
 import json
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -24,6 +25,7 @@ class Api:
     def __init__(self, kubeconfig: Path) -> None:
         self._client = DynamicClient(config.new_client_from_config(str(kubeconfig)))
         self._known: dict[str, Resource] = {}
+        self._discovery = threading.Lock()
 
     def get(self, kind: str, name: str, namespace: str) -> Object:
         return self._ask("get", kind, name=name, namespace=namespace)
@@ -94,10 +96,12 @@ class Api:
         return answer
 
     def _resource(self, kind: str) -> Resource:
-        if kind not in self._known:
-            plural = self._client.resources.search(name=kind) or self._client.resources.search(singular_name=kind)
-            assert plural, f"the API server serves no {kind}"
-            self._known[kind] = next((one for one in plural if one.preferred), plural[0])
+        with self._discovery:  # the client empties its cache of resources after each miss
+            if kind not in self._known:
+                served = self._client.resources
+                plural = served.search(name=kind) or served.search(singular_name=kind)
+                assert plural, f"the API server serves no {kind}"
+                self._known[kind] = next((one for one in plural if one.preferred), plural[0])
         return self._known[kind]
 
 
