@@ -21,7 +21,7 @@ def follow(lab: Lab, run: Run, what: str, condition: Callable[[], object], **poo
     """Wait for the condition, and assert meanwhile that the Workflow's progress is not ahead of the pools' machines."""
 
     def checked() -> object:
-        status = run.workflow()["status"]
+        status = run.workflow().get("status", {})
         done, total = map(int, status.get("progress", "0/0").split("/"))
         pods = (each for each in status.get("nodes", {}).values() if each["type"] == "Pod")
         # A pod that is about to exit has withdrawn its estimate, and Argo has not started the following one.
