@@ -28,10 +28,8 @@ def last_step(site: Site) -> Suspend | Steps:
     not_terminated = Suspend(name=NOT_TERMINATED, duration="1s")
     if not site.hooks_in(Phase.AFTER_ROLLOUT):
         return not_terminated
-    ended, afterwards = (
-        Suspend(name="ended", duration="0s"),
-        {"exit": models.LifecycleHook(template=_finish(site).name)},
-    )
+    ended = Suspend(name="ended", duration="0s")
+    afterwards = {"exit": models.LifecycleHook(template=_finish(site).name)}
     with Steps(name=CUT_SHORT):
         Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
     with Steps(name=ENDING) as ending:

@@ -30,7 +30,7 @@ from guards.shared.workload_access import KUBECONFIGS
 from workflows.manifests import checks, settings
 from workflows.manifests.isolated import Script, display_name
 from workflows.manifests.metadata import REMEDIATOR
-from workflows.manifests.pod_security import pod_context
+from workflows.manifests.pod_security import container_context, pod_context
 from workflows.manifests.run_defaults import site_values
 from workflows.site import Site
 
@@ -123,11 +123,7 @@ def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Scrip
         image_pull_policy="IfNotPresent",
         env=[FieldEnv(name=f"{ENV_PREFIX}NODE_NAME", field_path="spec.nodeName")],
         resources=_resources(site),
-        security_context=models.SecurityContext(
-            allow_privilege_escalation=False,
-            read_only_root_filesystem=True,
-            capabilities=models.Capabilities(drop=["ALL"]),
-        ),
+        security_context=models.SecurityContext.model_validate(container_context() | {"readOnlyRootFilesystem": True}),
         **{"name": verb, "volumes": [_tmp()], **more},
     )
 
