@@ -13,10 +13,10 @@ from guards.kube.argo.event_output import output
 from guards.kube.argo.nodes import nodes_of
 from guards.kube.argo.unstarted import CANNOT_START, pending_for, with_causes
 from guards.kube.errors import KubeError, Unreachable
-from guards.kube.fields import text
+from guards.kube.fields import items, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.parameters import VerdictParameters
+from guards.parameters import SCOPES, VerdictParameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import names_in_call
 from guards.shared.trials import DRILL, ROWS, SIDECAR, TRY
@@ -29,17 +29,17 @@ USUAL_START = 10.0
 def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters) -> Result:
     """Wait for the trials, print one row for each, and fail if any has failed. A drill's other rows come first."""
     try:
-        rows = _awaited(cluster, clock, journal, parameters)
+        workflow, rows = _awaited(cluster, clock, journal, parameters)
     except KubeError as error:
         return journal.end(clock.now(), Result(error.exit, str(error)))
     journal.outputs({ROWS: encode_rows(rows)})
     journal.table(line for line, _ in lines(rows))
-    return journal.end(clock.now(), _result(rows, parameters))
+    return journal.end(clock.now(), _result(workflow, rows, parameters))
 
 
 def _awaited(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
-) -> list[DrillRow]:
+) -> tuple[Object, list[DrillRow]]:
     follows_the_drill = parameters.drill and SIDECAR not in names_in_call(parameters.call)
 
     def is_late_trial(node: Object) -> bool:
@@ -56,7 +56,7 @@ def _awaited(
             first = max((parse_rows(output(n, ROWS)) for n in nodes if _is(n, DRILL)), key=len, default=[])
             rows = trial_rows(nodes, parameters, clock.now())
             if rows is not None and (first or not follows_the_drill):
-                return first + rows
+                return workflow, first + rows
             stuck = (n for n in nodes if text(n, "type") == "Pod" and text(n, "message").startswith(CANNOT_START))
             journal.say(clock.now(), *(f"{text(n, 'displayName')}: {text(n, 'message')}" for n in stuck))
         clock.wait(PAUSE)
@@ -66,7 +66,14 @@ def _is(node: Object, template: str) -> bool:
     return (text(node, "templateName"), text(node, "phase")) == (template, "Succeeded")
 
 
-def _result(rows: list[DrillRow], parameters: VerdictParameters) -> Result:
+def _flags(workflow: Object) -> tuple[str, ...]:
+    """Return the flags with which `submit` repeats this run."""
+    given = {text(row, "name"): text(row, "value") for row in items(workflow, "spec", "arguments", "parameters")}
+    scope = given.get("scope")
+    return f"--scope {scope}" * (scope in SCOPES), "--acknowledge" * (given.get("acknowledge") == "true")
+
+
+def _result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
     failed = [row for row in rows if row.result == "bad"]
     cluster = parameters.cluster_name, parameters.cluster_namespace
     if not rows:
@@ -77,7 +84,8 @@ def _result(rows: list[DrillRow], parameters: VerdictParameters) -> Result:
     if parameters.drill:
         return Result(Exit.REFUSED, f"{tally(rows)}; {first}; next: {failed[0].next}")
     more = f" ({len(failed) - 1} more failed; to list them: {cli_hint(DRILL, *cluster)})" if failed[1:] else ""
-    said = f"{first}{more}; this run granted no permit; next: {failed[0].next}; then: {cli_hint('submit', *cluster)}"
+    again = cli_hint("submit", *cluster, *_flags(workflow))
+    said = f"{first}{more}; this run granted no permit; next: {failed[0].next}; then: {again}"
     if SIDECAR in names_in_call(parameters.call):
         return Result(Exit.REFUSED, said)
     return Result(Exit.REFUSED, str(Finding("hook", f"{said}; to roll out without trials, remove tryHooks")))
