@@ -31,7 +31,6 @@ from guards.storage.volumes import CLAIM
 from workflows.doctor import access
 from workflows.doctor.controllers import IMAGE, config_map_of, container_of
 from workflows.doctor.facts import Facts
-from workflows.doctor.hook_needs import Need, needs_of
 from workflows.doctor.kinds import (
     BINDING,
     CLUSTER_TEMPLATE,
@@ -53,6 +52,7 @@ from workflows.live.checks import try_checks
 from workflows.live.mode import Liveness, Proof, prove
 from workflows.manifests import rbac, settings
 from workflows.manifests.admission import objects, protection
+from workflows.manifests.hook_needs import Need, needs_of
 from workflows.manifests.metadata import BACKSTOP
 from workflows.plan.ahead import NODE
 from workflows.sensor import NAME as TRIGGER

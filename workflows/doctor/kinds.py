@@ -3,13 +3,12 @@
 The workflow's pods never read them.
 """
 
-from guards.kube.access import ARGO, Kind
+from guards.kube.access import ARGO, SECRET, Kind
 from workflows.manifests.applied import CONFIG_MAP
 from workflows.verify.objects import EVENT_SOURCE, SENSOR
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
-SECRET = Kind("Secret", "", "secrets", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))

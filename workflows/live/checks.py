@@ -9,14 +9,13 @@ from functools import cache
 from guards.checks.credentials import Secrets
 from guards.checks.evaluator import Evaluator
 from guards.checks.outcome import Outcome, State
-from guards.kube.access import Kind
+from guards.kube.access import SECRET
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import mapping
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.check_specs import Check
 
-SECRET = Kind("Secret", "", "secrets", ("v1",))
 AT_ONCE = 16
 
 

@@ -10,6 +10,7 @@ from guards.shared.trials import TRIALS, TRY, VERDICT
 from workflows.manifests import storage
 from workflows.manifests.hook_access import with_kubeconfig
 from workflows.manifests.hook_code import Loader
+from workflows.manifests.hook_needs import containers_of
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
 from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.key_order import names_first
@@ -253,13 +254,7 @@ def accounts_in(template: Manifest) -> Iterator[str]:
 
 def images_in(template: Manifest) -> Iterator[str]:
     """Yield the images of a template's containers."""
-    yield from (each["image"] for each in _containers_in(template) if "image" in each)
-
-
-def _containers_in(template: Manifest) -> Iterator[Manifest]:
-    yield from (template[kind] for kind in ("script", "container") if kind in template)
-    yield from template.get("containerSet", {}).get("containers", [])
-    yield from (*template.get("initContainers", []), *template.get("sidecars", []))
+    yield from (each["image"] for each in containers_of(template) if "image" in each)
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:
@@ -290,7 +285,7 @@ def _with_policy(hook: Hook, template: Manifest) -> Manifest:
     if "retries" not in hook.model_fields_set and "retryStrategy" in template:
         del limits["retryStrategy"]
     if "securityContext" not in template:  # which would replace the Workflow's
-        for container in _containers_in(template):
+        for container in containers_of(template):
             container.setdefault("securityContext", container_context())
     pins = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
     return pins | {key: value for key, value in template.items() if value != {} and key != "daemon"} | limits

@@ -6,7 +6,9 @@ import re
 from collections.abc import Iterator
 from copy import deepcopy
 
+from guards.kube.access import SECRET
 from guards.shared.trials import Method
+from workflows.manifests.hook_needs import needs_of
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pod_security import container_context
 from workflows.site import Site
@@ -86,22 +88,9 @@ def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifes
 
 
 def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
-    """Return the (Secret, key) pairs that a template's variables and volumes name. Argo expressions are left out."""
-    named = (pair for pair in _secret_keys(template) if all(re.fullmatch(r"[-.\w]+", each) for each in pair))
-    return tuple(dict.fromkeys(named))
-
-
-def _secret_keys(value: object) -> Iterator[tuple[str, str]]:
-    if isinstance(value, list):
-        for each in value:
-            yield from _secret_keys(each)
-    elif isinstance(value, dict):
-        if isinstance(variable := value.get("secretKeyRef"), dict):
-            yield variable.get("name", ""), variable.get("key", "")
-        if isinstance(volume := value.get("secret"), dict):
-            name = volume.get("secretName") or volume.get("name", "")
-            yield from ((name, item.get("key", "")) for item in volume.get("items", ()))
-        yield from _secret_keys([*value.values()])
+    """Return the (Secret, key) pairs that a template's pod requires, if they are safe to print in a command."""
+    pairs = ((need.name, need.key) for need in needs_of(template) if need.kind == SECRET)
+    return tuple(pair for pair in pairs if all(re.fullmatch(r"[-.\w]+", each) for each in pair))
 
 
 def _do_nothing(site: Site, trial: Manifest, containers: list[Manifest]) -> None:

@@ -7,9 +7,9 @@ from guards.kube.ports import Object
 from guards.storage.volumes import CLAIM
 from workflows.doctor.collect import hook_needs
 from workflows.doctor.facts import Facts
-from workflows.doctor.hook_needs import Need
 from workflows.doctor.kinds import EVERYWHERE, STORAGE_CLASS
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests.hook_needs import Need
 
 
 def claims_and_secrets(facts: Facts) -> Iterator[Row]:

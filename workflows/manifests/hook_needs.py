@@ -3,11 +3,10 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from guards.kube.access import Kind
+from guards.kube.access import SECRET, Kind
 from guards.kube.fields import flag, items, mapping, text
 from guards.kube.ports import Object
 from guards.storage.volumes import CLAIM
-from workflows.doctor.kinds import SECRET
 from workflows.manifests.hook_access import VOLUME
 
 
@@ -20,14 +19,15 @@ class Need:
 
 def needs_of(template: Object) -> list[Need]:
     """Return what an Argo template's pod requires, except for names that only a run can fill in."""
-    found = [*_of_volumes(template), *(need for each in _containers(template) for need in _of_environment(each))]
+    found = [*_of_volumes(template), *(need for each in containers_of(template) for need in _of_environment(each))]
     known = (Need(each.kind, each.name, "" if "{{" in each.key else each.key) for each in found)
     return [each for each in dict.fromkeys(known) if each.name and "{{" not in each.name]
 
 
-def _containers(template: Object) -> Iterator[Object]:
-    yield from (mapping(template, kind) for kind in ("script", "container"))
-    for path in (("initContainers",), ("sidecars",), ("containerSet", "containers")):
+def containers_of(template: Object) -> Iterator[Object]:
+    """Yield every container of an Argo template's pod."""
+    yield from (template[kind] for kind in ("script", "container") if mapping(template, kind))
+    for path in (("containerSet", "containers"), ("initContainers",), ("sidecars",)):
         yield from items(template, *path)
 
 
