@@ -20,7 +20,7 @@ from guards.kube.lease.lock import Holder
 from guards.kube.permits import is_stored, parse_gate, permit_entry
 from guards.shared.canary import of_pool
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode
-from tests.workflows.status.test_earlier_releases import report
+from tests.support.status.ended import report
 from workflows.site import Site
 
 HERE = Path(__file__).parent

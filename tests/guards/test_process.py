@@ -1,6 +1,5 @@
 """Tests of a step as a real subprocess: its exit codes and its handling of signals."""
 
-import json
 import os
 import signal
 import socket
@@ -10,23 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.api.kubeconfigs import kubeconfig
+
 pytestmark = pytest.mark.thorough
 
 ROOT = Path(__file__).parents[2]
-
-
-def kubeconfig(path: Path, server: str) -> Path:
-    path.write_text(
-        json.dumps(
-            {
-                "clusters": [{"name": "c", "cluster": {"server": server}}],
-                "users": [{"name": "u", "user": {"token": "secret-token"}}],
-                "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
-                "current-context": "x",
-            }
-        )
-    )
-    return path
 
 
 def start(*arguments: str, **environment: str) -> "subprocess.Popen[str]":

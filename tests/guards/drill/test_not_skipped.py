@@ -10,8 +10,8 @@ from guards.output.journal import Journal
 from guards.simulator import Simulation
 from guards.steps import Environment, run_preflight
 from tests.support.export.hooked import MINE
+from tests.support.export.trials import OWN, drill_of, site_with
 from tests.support.status.world import parameters
-from tests.workflows.manifests.test_trials import OWN, drill_of, site_with
 
 
 def test_preflight_in_watch_mode_names_no_trial(tmp_path: Path) -> None:

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from guards.core.outcomes import Status
-from tests.guards.talos.test_config_probe import context, evaluated, script
 from tests.support.api.faulty import Faulty, reply
 from tests.support.probes.images import metal3, statuses, talos
+from tests.support.probes.talos_config import context, evaluated, script
 
 
 @pytest.mark.parametrize("field", ["talosVersion", "generateType"])

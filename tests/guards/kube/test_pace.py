@@ -12,7 +12,7 @@ from guards.kube.capi.observe import Observer
 from guards.kube.rate_limit import Pace
 from guards.parameters import Parameters
 from tests.guards.kube.api.conftest import FakeTime, connection_to
-from tests.guards.kube.capi.test_observe import homelab
+from tests.support.kube.homelab import homelab
 from tests.support.kube.served import Served
 
 

@@ -7,7 +7,7 @@ import gzip
 import io
 import json
 from base64 import b64encode
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -26,10 +26,9 @@ from guards.output.journal import Journal
 from guards.output.timeline import OF_A_RUN, OF_AN_ATTEMPT, Timeline
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
-from tests.guards.kube.argo.test_outcome import GO, OK, skipped, step, workflow
 from tests.support.core.builders import parameters
+from tests.support.kube.workflows import GO, NOW, OK, skipped, step, workflow
 
-NOW = datetime(2026, 1, 31, 23, 59, 5, tzinfo=UTC)
 SIZES = st.integers(0, 200)
 SAID = (st.lists(SIZES, max_size=10) | st.lists(SIZES, min_size=20, max_size=60)).map(
     lambda sizes: [f"{number}: {'é' * size}" for number, size in enumerate(sizes)]

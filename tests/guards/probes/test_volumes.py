@@ -1,12 +1,10 @@
 """The preconditions `local-volume` and `last-copy`, one poll at a time. The probes read a cluster in memory."""
 
-from contextlib import nullcontext
 from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
-from guards.checks.session import WorkloadCluster
 from guards.core.explain.findings import not_checked
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.plan import plan
@@ -17,25 +15,17 @@ from guards.core.verdict import Wait
 from guards.probes.prober import Prober
 from guards.shared.preconditions import PER_MACHINE, Probe, parse_probes
 from guards.shared.storage import encode_storage
-from guards.shared.workload_access import DISRUPTION_BUDGETS
-from guards.storage.cloudnativepg.profile import profile
-from tests.guards.core.gate.conditions.test_preconditions import permitted, with_results
 from tests.guards.probes.test_disruption_budgets import budget
 from tests.support.core.builders import NOON
 from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll, record, sets, with_gate
+from tests.support.gate.preconditions import permitted, with_results
 from tests.support.probes.workers import Stored, stored
-from tests.support.storage.cloudnativepg import KEPT, World, on, ready
+from tests.support.storage.cloudnativepg import KEPT, World, on, ready, serve
 
 BOTH = {"preconditions": "localVolumes,storage", "storage": encode_storage([KEPT])}
 NODES = [f"node-{pool}-{number}" for pool in ("cp", "w") for number in (1, 2, 3, 4)]
 IN_PLACE = {"w_pool": sets(3, 0, moves=True)}
-
-
-def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
-    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS))
-    monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
-    return world
 
 
 @pytest.fixture

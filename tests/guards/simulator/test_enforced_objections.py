@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.rollouts.replacement.test_remediation import deleted, hung_successor, served_then_failed
+from tests.support.remediation.successors import deleted, hung_successor, served_then_failed
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK
 

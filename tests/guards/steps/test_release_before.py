@@ -19,7 +19,7 @@ from guards.output.journal import OUTPUTS, Journal
 from guards.parameters import Parameters
 from guards.simulator.simulation import Simulation
 from guards.steps import STEPS, Environment, run_step
-from tests.guards.output.test_timeline import NOW
+from tests.support.kube.workflows import NOW
 
 RECORDED = json.loads(Path(__file__).with_name("recorded").joinpath("release-before.json").read_text())
 GIVEN = RECORDED["arguments"] | {"clusterName": "homelab", "tcpGeneration": "7"}

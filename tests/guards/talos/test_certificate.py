@@ -5,30 +5,17 @@ from datetime import UTC, datetime
 
 import pytest
 from cryptography import x509
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.name import _ASN1Type
-from cryptography.x509.oid import NameOID
 
 from guards.talos.certificate import from_der, from_pem, values
-from tests.support.talos.pki import NOW, Authority
+from tests.support.talos.certificates import COUNTRY, NAME, ROLE, TALOS, certificate, name
+from tests.support.talos.pki import Authority
 
-KEY = Ed25519PrivateKey.generate()
-ROLE, NAME, COUNTRY = NameOID.ORGANIZATION_NAME, NameOID.COMMON_NAME, NameOID.COUNTRY_NAME
 TYPES = (_ASN1Type.PrintableString, _ASN1Type.UTF8String, _ASN1Type.BMPString, _ASN1Type.UniversalString)
 BEGIN, END = b"-----BEGIN CERTIFICATE-----", b"-----END CERTIFICATE-----"
 
 
-def certificate(subject: x509.Name, issuer: x509.Name, begin: datetime = NOW, end: datetime = NOW) -> x509.Certificate:
-    builder = x509.CertificateBuilder().subject_name(subject).issuer_name(issuer).public_key(KEY.public_key())
-    return builder.serial_number(1).not_valid_before(begin).not_valid_after(end).sign(KEY, None)
-
-
-def name(*parts: x509.NameAttribute[str]) -> x509.Name:
-    return x509.Name(parts)
-
-
-TALOS = certificate(name(x509.NameAttribute(ROLE, "talos")), name(x509.NameAttribute(NAME, "a")))
 WHOLE = TALOS.public_bytes(Encoding.DER)
 
 

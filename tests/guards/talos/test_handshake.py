@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from guards.core.evidence import NoAnswer
 from guards.talos.authority import _judge, _unverified
 from guards.talos.talosconfig import judged
-from tests.guards.talos.test_certificate import NAME, ROLE, certificate, name
 from tests.support.talos.apid import context
+from tests.support.talos.certificates import NAME, ROLE, certificate, name
 from tests.support.talos.pki import NOW, Authority, talosconfig
 
 HOME = "127.0.0.1"

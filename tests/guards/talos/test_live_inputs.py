@@ -12,9 +12,9 @@ from guards.kube.access import Kind, pluralized
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from tests.guards.talos.test_config_probe import Configured, context, evaluated, script
+from tests.support.hosts.permissions import granted, site
+from tests.support.probes.talos_config import Configured, context, evaluated, script
 from tests.support.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
-from tests.workflows.manifests.test_host_permissions import granted, site
 from workflows.manifests.preconditions import CLUSTER_WIDE, rules
 from workflows.site import Site
 

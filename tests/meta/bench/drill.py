@@ -15,9 +15,9 @@ from tempfile import TemporaryDirectory
 from ci.cluster import argo, network, pods
 from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
 from tests.meta.bench.table import Row
+from tests.system.cluster.gate.drilled import OPTED_IN
 from tests.system.cluster.gate.lab import CP, WEB, Lab
 from tests.system.cluster.gate.provision import provisioned
-from tests.system.cluster.gate.test_drill import OPTED_IN
 from tests.system.cluster.management import Management
 
 INSTANCE, TIMES = "bench-drill", 3

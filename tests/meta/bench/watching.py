@@ -15,11 +15,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Event
 
-from tests.guards.test_process import kubeconfig
 from tests.meta.bench.homelab import CONTROL_PLANES, DEPLOYMENTS, MACHINES, SETS, rolling
 from tests.meta.bench.management import Management
 from tests.meta.bench.program import Program
 from tests.meta.bench.table import Row, Sizes
+from tests.support.api.kubeconfigs import kubeconfig
 
 STEP = (sys.executable, "-m", "guards", "workers", "--cluster-name", "homelab", "--scope", "workers")
 LOOP = """

@@ -11,7 +11,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 from examples.hooks.silence import create, expire
-from tests.guards.runner.notify.test_alertmanager import alertmanager, alerts  # noqa: F401 - the fixture
+from tests.support.alertmanager import alertmanager, alerts  # noqa: F401 - the fixture
 
 pytestmark = pytest.mark.thorough
 

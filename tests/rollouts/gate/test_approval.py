@@ -9,9 +9,8 @@ import pytest
 from guards.kube.argo.nodes import pods_of
 from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
-from tests.rollouts.gate.test_expected_waits import pages
 from tests.support.driver import Killed
-from tests.support.rollouts.harness import CP, LEASE, Cluster, Run
+from tests.support.rollouts.harness import CP, LEASE, Cluster, Run, pages
 
 pytestmark = pytest.mark.thorough
 FIRST = json.dumps({"": {"afterFirstMachine": True}})

@@ -9,9 +9,8 @@ import pytest
 
 from guards.shared.check_specs import encode
 from guards.simulator import faults
-from tests.rollouts.gate.test_expected_waits import pages
 from tests.support.rollouts.checked import CHECK, REBUILD, STABLE, Checked
-from tests.support.rollouts.harness import Cluster
+from tests.support.rollouts.harness import Cluster, pages
 
 
 @pytest.mark.thorough

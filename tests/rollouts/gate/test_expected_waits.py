@@ -2,13 +2,9 @@
 
 import pytest
 
-from tests.support.rollouts.harness import Cluster
+from tests.support.rollouts.harness import Cluster, pages
 
 pytestmark = pytest.mark.thorough
-
-
-def pages(cluster: Cluster) -> list[str]:
-    return [event.body["note"] for event in cluster.all("Event") if event.body["reason"] == "RolloutWaits"]
 
 
 def test_no_alert_is_sent_while_a_pool_waits_for_min_ready_seconds_of_the_previous_pool() -> None:

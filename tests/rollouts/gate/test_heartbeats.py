@@ -6,8 +6,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
-from tests.rollouts.gate.test_expected_waits import pages
-from tests.support.rollouts.harness import Cluster, W
+from tests.support.rollouts.harness import Cluster, W, pages
 from tests.support.rollouts.kubelets import Connected, lease
 from tests.support.rollouts.watched import WatchedRun
 

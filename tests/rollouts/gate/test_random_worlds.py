@@ -1,16 +1,15 @@
 """Tests on seeded random clusters, in which the oracle validates each permit. The test id contains the seed."""
 
-from dataclasses import asdict, replace
+from dataclasses import replace
 from random import Random
 
 import pytest
 
 from guards.kube.errors import Unreachable
-from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import LAB, faults
+from guards.simulator import LAB
 from tests.support.driver import Killed
+from tests.support.rollouts.disturbances import disturb
 from tests.support.rollouts.harness import NEW, Cluster
-from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
 
@@ -66,35 +65,6 @@ def test_healthy_rollout_follows_the_configured_pool_order_and_stays_within_the_
     assert started == sorted(started, key=["cp", *parameters["workerOrder"].split(",")].index)
     assert not cluster.etcd_quorum_lost
     assert not run.logged("unpermitted")
-
-
-def disturb(cluster: Cluster, random: Random) -> None:
-    """Apply one random spec change, annotation or temporary fault to the simulated cluster."""
-    machine = random.choice([m for m in cluster.machines() if m.serving])
-    pool, duration = machine.pool, random.uniform(5, 200)
-    what = random.choice(("not-ready", "power", "commit", "revert", "scale", "annotate", "workload", "api", "pause"))
-    print(f"{cluster.now():%T} disturbance: {what} {machine.name} for {duration:.0f}s")
-    match what:
-        case "not-ready" | "power":
-            (faults.power_loss if what == "power" else faults.not_ready)(cluster, machine.name)
-            cluster.after(duration, lambda: machine.deleted or extra_faults.recover(cluster, machine.name))
-            cluster.after(duration, cluster.poke, pool)
-        case "commit":
-            cluster.commit(pool.name)
-        case "revert":
-            cluster.change(pool.name, **asdict(cluster.machines(pool)[0].template))
-        case "scale":
-            cluster.scale(pool.name, random.choice((3, 5) if pool.name == "cp" else (1, 2, 5)))
-        case "annotate":
-            faults.annotate(cluster, machine.name, DELETE_MACHINE)
-        case "workload":
-            faults.cut_workload(cluster)
-            cluster.after(duration, faults.restore_workload, cluster)
-        case "api":
-            faults.cut_management(cluster, duration)
-        case "pause":
-            faults.pause(cluster, pool.kind, pool.name)
-            cluster.after(duration, faults.resume, cluster, pool.kind, pool.name)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

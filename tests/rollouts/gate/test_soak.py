@@ -5,8 +5,7 @@ from itertools import pairwise
 
 import pytest
 
-from tests.rollouts.gate.test_expected_waits import pages
-from tests.support.rollouts.harness import Cluster
+from tests.support.rollouts.harness import Cluster, pages
 
 pytestmark = pytest.mark.thorough
 SOAK = 900

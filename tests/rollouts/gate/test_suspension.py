@@ -9,8 +9,7 @@ from guards.core.gate.machines.removals import Removal
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from tests.rollouts.gate.test_expected_waits import pages
-from tests.support.rollouts.harness import Cluster
+from tests.support.rollouts.harness import Cluster, pages
 
 pytestmark = pytest.mark.thorough
 WEEK = timedelta(days=7)

@@ -6,8 +6,7 @@ The simulation starts on a Monday at 00:00 UTC. A replacement takes 6 to 12 minu
 import pytest
 
 from guards.simulator import METAL, faults
-from tests.rollouts.gate.test_expected_waits import pages
-from tests.support.rollouts.harness import Cluster
+from tests.support.rollouts.harness import Cluster, pages
 
 pytestmark = pytest.mark.thorough
 MINUTE, HOUR, DAY = 60, 3600, 86400

@@ -10,9 +10,9 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import LAB
-from tests.rollouts.gate.test_random_worlds import disturb
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, ALL, BEFORE, START, Hooked
+from tests.support.rollouts.disturbances import disturb
 
 pytestmark = pytest.mark.thorough
 SEEDS = [pytest.param(n, marks=() if n < 10 else pytest.mark.deep) for n in range(150)]

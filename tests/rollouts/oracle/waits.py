@@ -21,9 +21,8 @@ from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.shared.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
 from guards.simulator import LAB, faults
 from guards.simulator.records import MachineRecord, Pool, Template
-from tests.rollouts.gate.test_expected_waits import pages
 from tests.support.driver import Killed
-from tests.support.rollouts.harness import Abandoned, Cluster, Run
+from tests.support.rollouts.harness import Abandoned, Cluster, Run, pages
 from tests.support.rollouts.judge import available, leaving
 from tests.support.simulator import extra_faults
 

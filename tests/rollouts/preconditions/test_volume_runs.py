@@ -6,14 +6,13 @@ from dataclasses import replace
 import pytest
 
 from guards.core.verdict import Finding, Wait
-from tests.guards.probes.test_volumes import serve
 from tests.support.gate.polls import make_poll
 from tests.support.hooks.argo import BEFORE
+from tests.support.plan.live import Live
 from tests.support.probes.served import ProbingWithHooks
 from tests.support.rollouts.harness import CP, W
 from tests.support.status.world import parameters, reader
-from tests.support.storage.cloudnativepg import CLAIMS, World, on
-from tests.workflows.plan.test_plan_agrees import Live
+from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 from workflows.live.mode import Mode
 from workflows.live.waits import wait_insight
 from workflows.plan.ahead import look_ahead

@@ -5,31 +5,9 @@ needs no permit.
 import pytest
 
 from guards.simulator.fault import hang_at_birth
+from tests.support.remediation.successors import deleted, hung_successor, served_then_failed
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK, Lab
-from tests.support.simulator import extra_faults
-
-REMEDIATING = {
-    "maxRemediations": "2", "stuckAfter": "2m", "controlPlaneTimeout": "30m", "workersTimeout": "30m",
-    "pollInterval": "60s",
-}  # fmt: skip
-
-
-def deleted(lab: Lab, **parameters: str) -> list[str]:
-    """Run until remediation deletes a machine, or has had time to do so after rebooting it, and return the deleted
-    machines' names.
-    """
-    names = {}
-    lab.each_event.append(lambda: names.update({machine.uid: machine.name for machine in lab.machines()}))
-    lab.check_interval = 10
-    lab.run(900, until=lambda: lab.deletes_by_api, acknowledge="true", **REMEDIATING | parameters)
-    return [names[uid] for uid in lab.deletes_by_api]
-
-
-def hung_successor(pool: str) -> Lab:
-    lab = Lab(pool, remediator=True)
-    hang_at_birth(lab, f"{pool}-4", heals=False)
-    return lab
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
@@ -40,15 +18,6 @@ def test_remediation_deletes_a_stuck_new_machine_without_waiting_for_its_soak_ti
         lab.check_fails_after_a_removal()
     assert deleted(lab, **LONG_SOAK) == [f"{pool}-4"]
     assert lab.most_records == 1
-
-
-def served_then_failed() -> Lab:
-    """Return a simulated cluster whose replacement machine w-4 was Ready and then broke down between two runs."""
-    lab = Lab("w", remediator=True)
-    lab.replace_first("w-4", **LONG_SOAK)
-    lab.stop_run()
-    extra_faults.break_down(lab, "w-4")
-    return lab
 
 
 def test_failing_health_check_stops_remediation_from_deleting_a_new_machine_that_was_once_ready():

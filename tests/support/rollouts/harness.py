@@ -245,3 +245,7 @@ class Run:
 
     def refused(self, rule: str) -> None:
         assert (self.exit, f"[{rule}]" in self.sentence) == (3, True), self.sentence
+
+
+def pages(cluster: Cluster) -> list[str]:
+    return [event.body["note"] for event in cluster.all("Event") if event.body["reason"] == "RolloutWaits"]

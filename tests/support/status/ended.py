@@ -15,7 +15,10 @@ from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
 from guards.steps import Environment, run_step
 from tests.support.driver import Killed, retried, run_in_order
-from tests.support.status.world import RUN, Person, attempts, node, parameters, put, run, world
+from tests.support.status.world import RUN, Person, attempts, node, parameters, put, reader, run, world
+from workflows.report.compose import compose
+from workflows.report.record import Report
+from workflows.report.remains import Remains
 
 
 def ended(scenario: str, folder: Path, queued: float = 0, **arguments: str) -> Person:
@@ -74,3 +77,8 @@ def _show(simulation: Person, pods: list[dict[str, Any]], phase: str) -> None:
     if phase != "Running":
         status["finishedAt"] = pods[-1]["finishedAt"]
     simulation.update(WORKFLOW, RUN_NAMESPACE, found | {"status": status})
+
+
+def report(workflow: dict[str, Any]) -> Report:
+    """Return the workflow's report for a cluster in which none of the run's Machines exists any more."""
+    return compose(Remains(workflow, reader(world("converged")).poll(), (), ()))

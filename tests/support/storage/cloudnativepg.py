@@ -1,18 +1,22 @@
 """A workload cluster in memory, with the objects that CloudNativePG 1.30 creates. Accounts have only their grants."""
 
 from collections.abc import Callable, Iterable
+from contextlib import nullcontext
 from copy import deepcopy
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import count
 from typing import Any, cast
 
+import pytest
+
+from guards.checks.session import WorkloadCluster
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import Grant
+from guards.shared.workload_access import DISRUPTION_BUDGETS, Grant
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.steps import Call
 
@@ -156,3 +160,9 @@ class Account:
 
     def server_ahead(self) -> timedelta:
         return timedelta(0)
+
+
+def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
+    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS))
+    monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
+    return world

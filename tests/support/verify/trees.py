@@ -129,3 +129,9 @@ def unfolded(text: str) -> str:
 
 def line_at(place: Place) -> str:
     return Path(place.path).read_text().splitlines()[place.line - 1].strip()
+
+
+def newer(pool: str, version: str = "v1.36.2", text: str = CLUSTER) -> dict[str, str]:
+    """Return the manifests with another Kubernetes version in one pool."""
+    before, name, after = text.partition(f"name: homelab-{pool}\n")
+    return {"lab/all.yaml": before + name + after.replace("v1.36.1", version, 1)}

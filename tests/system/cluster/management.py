@@ -227,3 +227,7 @@ class Run:
         pods = [pod["metadata"]["name"] for pod in self.management.list("pods", self.namespace, labels)]
         pod = next(name for name in pods if name.endswith(node["id"].rsplit("-", 1)[-1]))
         return self.management.api.log(pod, self.namespace, "main")
+
+
+def whoami(management: Management) -> str:
+    return management.kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}")

@@ -24,7 +24,6 @@ from guards.kube.access import (
     MACHINE_SET,
     TALOS_CONFIG,
     TALOS_CONTROL_PLANE,
-    pluralized,
 )
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
@@ -36,7 +35,7 @@ from guards.simulator import LAB, Simulation
 from tests.support.hosts.cases import CASES, Case
 from tests.support.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
 from tests.system.cluster.admission import path_of, until
-from tests.system.cluster.api import Object
+from tests.system.cluster.api import Object, schemaless
 from tests.system.cluster.community import STRICT, TALOS_KINDS, Lab, crds_in
 from tests.system.cluster.test_community import Modules, management
 from workflows.doctor.collect import _denied
@@ -55,22 +54,6 @@ KINDS = (
     ("metal3.io", "Namespaced", ("v1alpha1",), ("BareMetalHost",)),
 )
 """The Sidero and Metal3 CRDs to install, each as (API group, scope, versions with the stored one first, kinds)."""
-
-
-def schemaless(group: str, scope: str, versions: tuple[str, ...], kind: str) -> Object:
-    anything = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    each = {"served": True, "subresources": {"status": {}}, "schema": anything}
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{pluralized(kind)}.{group}"},
-        "spec": {
-            "group": group,
-            "scope": scope,
-            "names": {"kind": kind, "plural": pluralized(kind)},
-            "versions": [each | {"name": name, "storage": name == versions[0]} for name in versions],
-        },
-    }
 
 
 def provider_crds(newest: bool) -> Iterator[Object]:

@@ -24,8 +24,7 @@ from tests.support import registry
 from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
 from tests.system.cluster.gate.provision import without_installation
-from tests.system.cluster.gate.test_protection import whoami
-from tests.system.cluster.management import LONGEST, ROOT, Management, Run, wait_for
+from tests.system.cluster.management import LONGEST, ROOT, Management, Run, wait_for, whoami
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep, pytest.mark.timeout(2400)]
 

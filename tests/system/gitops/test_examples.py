@@ -8,8 +8,8 @@ import yaml
 
 from ci.cluster.gitops import MODULE
 from ci.cluster.settings import pins
+from tests.support.export.examples import EXAMPLES
 from tests.support.export.schemas import problems, versions
-from tests.workflows.exporter.test_install import EXAMPLES
 
 pytestmark = pytest.mark.gitops
 

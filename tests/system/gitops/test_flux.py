@@ -11,6 +11,7 @@ import yaml
 
 from ci.cluster import network
 from ci.cluster.settings import pins
+from tests.support.export.examples import EXAMPLES
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
@@ -19,7 +20,6 @@ from tests.system.gitops import provision
 from tests.system.gitops.conftest import running
 from tests.system.gitops.flux import Flux, reconciling
 from tests.system.gitops.installation import PERMIT
-from tests.workflows.exporter.test_install import EXAMPLES
 from workflows import export
 from workflows.site import load
 

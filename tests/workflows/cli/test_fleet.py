@@ -11,11 +11,11 @@ import pytest
 import yaml
 
 from guards.kube.access import WORKFLOW
-from tests.guards.kube.argo.test_queue import queued
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import Run
 from tests.support.export.fleets import METAL
+from tests.support.status.queue import queued
 from tests.support.status.world import node, put, run
 
 DONE = run("Succeeded", node("workers", "Succeeded", summary="rolled"), node("report", "Succeeded"))["status"]

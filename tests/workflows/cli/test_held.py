@@ -12,8 +12,8 @@ from tests.support.cli.fakeapi import status
 from tests.support.cli.guarded import apply
 from tests.support.cli.simulated import TEMPLATE
 from tests.support.simulator import permit_edits
+from tests.support.status.screens import SCHEMA
 from tests.support.status.world import RUN, supervised
-from tests.workflows.status.test_screens import SCHEMA
 
 SUBMIT = "capi-rollout submit --cluster homelab"
 VERBS = ("status", "explain", "plan")

@@ -11,15 +11,13 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.support.cli.doctor import BINDING, STATUS, Change, problems, reply
+from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
-from tests.workflows.doctor import test_doctor
-from tests.workflows.doctor.test_doctor import Change
-from tests.workflows.doctor.test_doctor_gate import BINDING, STATUS, problems, reply
 from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
 from workflows.site import Site, SiteError, load
 
-doctor = test_doctor.doctor
 POLICY = "ValidatingAdmissionPolicy"
 
 

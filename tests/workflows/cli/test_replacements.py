@@ -13,9 +13,9 @@ from tests.support.cli.fakeapi import status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.guarded import CHECKS, SEEN, apply, supervise
 from tests.support.simulator import permit_edits
+from tests.support.status.screens import SCHEMA
 from tests.support.status.world import RUN
 from tests.workflows.cli.test_fleet import configure, states
-from tests.workflows.status.test_screens import SCHEMA
 from workflows.live.document import Status
 from workflows.status.follow import changes
 

@@ -8,18 +8,18 @@ from typing import Any
 import pytest
 
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
+from tests.support.cli.doctor import Change, problems
+from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import Installation
 from tests.support.export.health import DEPLOYMENTS, at
 from tests.support.export.lua import health
+from tests.support.plan.protected import ONE_LESS, TWO_LESS, gate
 from tests.support.plan.removals import commit, without
 from tests.support.simulator import strict
 from tests.support.verify.trees import CLUSTER
 from tests.workflows.cli.test_protect import account, site
-from tests.workflows.doctor import test_doctor
-from tests.workflows.doctor.test_doctor_gate import problems
-from tests.workflows.plan.test_protection import ONE_LESS, TWO_LESS, gate
 from workflows.manifests.admission import deletion
 from workflows.manifests.admission import health as hints
 from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
@@ -27,7 +27,6 @@ from workflows.plan.document import of_files
 from workflows.site import SiteError
 from workflows.site.hooks import Hooks
 
-doctor = test_doctor.doctor
 STRICT = {"enforce": True, "protect": "strict"}
 CHECK = [{"name": "ceph", "prometheus": {"url": "http://prometheus.invalid", "query": "ceph_health_status == 0"}}]
 HOOK = [{"name": "drain", "templateRef": {"name": "storage", "template": "drain"}}]
@@ -177,7 +176,7 @@ def may_be_deleted(cluster: Installation) -> None:
     cluster.simulation.touch(record)
 
 
-CASES: dict[str, test_doctor.Change] = {
+CASES: dict[str, Change] = {
     "is autoscaled": autoscaled,
     "nodes deletes machines of": health_check,
     "so it can be deleted": may_be_deleted,

@@ -3,7 +3,7 @@
 import base64
 import copy
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
@@ -15,6 +15,8 @@ from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.shared.naming import run_metadata
 from tests.support.checks.sources import Source
+from tests.support.cli.doctor import Change
+from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.fakeapi import kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
@@ -26,7 +28,6 @@ TALOS = "/apis/controlplane.cluster.x-k8s.io"
 CONTROL_PLANES = f"{TALOS}/v1alpha3/namespaces/default/taloscontrolplanes"
 SITE = load(ROOT / "rollout.yaml")
 NEXT_YEAR = datetime(2027, 1, 1, tzinfo=UTC)
-Change = Callable[[Installation], object]
 
 
 @pytest.fixture
@@ -34,12 +35,6 @@ def cluster() -> Iterator[Installation]:
     installed = Installation(SITE)
     yield installed
     installed.close()
-
-
-@pytest.fixture
-def doctor(run: Run, cluster: Installation, folder: Path) -> Run:
-    file = kubeconfig(folder / "config", cluster.url)
-    return lambda *argv: run("doctor", "--kubeconfig", str(file), *argv)
 
 
 @pytest.mark.thorough

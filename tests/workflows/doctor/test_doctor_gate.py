@@ -1,36 +1,23 @@
 """`doctor` in enforce mode: each case breaks one part of a complete installation."""
 
-import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from guards.simulator import faults
+from tests.support.cli.doctor import BINDING, GROUP, STATUS, Change, problems, reply
 from tests.support.cli.fakeapi import not_found, status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import READY, Installation
 from tests.support.simulator import permit_edits
 from tests.workflows.doctor import test_doctor
-from tests.workflows.doctor.test_doctor import Change, image
+from tests.workflows.doctor.test_doctor import image
 
 pytestmark = pytest.mark.thorough
 cluster, doctor = test_doctor.cluster, test_doctor.doctor
 
-GROUP = "/apis/capi-rollout.github.io"
-STATUS = f"{GROUP}/v1alpha1/namespaces/default/rolloutpermits/capi-rollout-homelab/status"
-BINDING = "ValidatingAdmissionPolicyBinding"
 ROLE = "node-role.kubernetes.io/control-plane"
-
-
-def problems(doctor: Run, check: str) -> tuple[int, list[str]]:
-    done = doctor("-o", "json")
-    rows = [row for row in json.loads(done.stdout)["checks"] if row["check"] == check and row["result"] != "good"]
-    return done.exit_code, [f"{row['seen']} {row['next']}" for row in rows]
-
-
-def reply(path: str, answer: tuple[int, Any]) -> Change:
-    return lambda cluster: cluster.replies.update({path: answer})
 
 
 def provider(tag: str) -> Change:

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.export.kustomized import build, identity
 from tests.support.verify.trees import report
-from tests.workflows.manifests.test_overlays import build, identity
 from workflows import export
 from workflows.exporter.files import HandWritten
 from workflows.site import Site, load

@@ -1,22 +1,16 @@
 """The examples of docs/gitops.md, built over the exported overlay."""
 
-import re
 import shutil
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from tests.support.export.examples import EXAMPLES
 from tests.support.verify.trees import report
 from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree, load
-
-PAGE = (Path(__file__).parents[3] / "docs/gitops.md").read_text(encoding="utf-8")
-EXAMPLES: dict[str, str] = {
-    name: re.findall(r"```yaml\n(.*?)```", PAGE.partition(f"\n## {name}\n")[2], re.DOTALL)[0]
-    for name in ("Argo CD", "Flux")
-}
 
 
 @pytest.fixture

@@ -1,9 +1,5 @@
 """Tests of `approve`, and of how `status`, `explain` and `submit --wait` show a suspended run."""
 
-import base64
-import gzip
-import io
-import json
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -12,37 +8,16 @@ import pytest
 import yaml
 
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.suspensions import approved, node_for
-from guards.output.journal import Journal
+from guards.kube.argo.suspensions import approved
 from guards.simulator import faults
-from guards.steps import Environment, run_step
+from tests.support.cli.approvals import stored, suspend
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.fixtures import ROOT
 from tests.support.rollouts.watched import inputs
-from tests.support.status.world import RUN, node, parameters, put, run
+from tests.support.status.world import RUN, node, put, run
 from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough
-
-
-def stored(lab: Enforced) -> dict[str, Any]:
-    return lab.person.get(WORKFLOW, "argo", RUN)
-
-
-def suspend(lab: Enforced, *, compressed: bool = False) -> str:
-    """Run the real step until it suspends for approval, add Argo's Suspend node, and return the approval's key."""
-    lab.commit(FIRST)
-    uid = put(lab.person, run("Running", node("workers", "Running")))
-    identity = {"workflowName": RUN, "workflowNamespace": "argo", "workflowUid": uid}
-    own = parameters(enforce="true", canary='{"": {"beforeWorkers": true}}', **identity)
-    wait = run_step("workers", Environment(lab.person, lab.person, Journal(io.StringIO())), own).suspension
-    assert wait is not None
-    nodes = {"0": node("workers", "Succeeded"), "1": node_for(wait, uid, "Running")}
-    packed = {"compressedNodes": base64.b64encode(gzip.compress(json.dumps(nodes).encode())).decode()}
-    status = {"phase": "Running", **(packed if compressed else {"nodes": nodes})}
-    lab.person.update(WORKFLOW, "argo", stored(lab) | {"status": status})
-    lab.person.advance(3 * 3600)
-    return wait.key
 
 
 def warnings(lab: Enforced) -> list[dict[str, Any]]:

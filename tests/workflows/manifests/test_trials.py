@@ -12,32 +12,12 @@ import yaml
 
 from guards.kube.access import READ
 from guards.shared.trials import Method, parse_trials
-from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
-from workflows import Site
-from workflows.manifests import hooks, rbac
+from tests.support.export.hooked import DRAIN, MINE, NOTIFY
+from tests.support.export.trials import OWN, drill_of, site_with
+from workflows.manifests import rbac
 from workflows.manifests.metadata import DRILLER
-from workflows.template import build, of_drills
+from workflows.template import build
 
-OWN = "USER-CODE"
-KINDS = f"""
-    from hera.workflows import models
-    @script()
-    def hook(dry_run=""):
-        print("{OWN}")
-    probe = models.Probe(exec=models.ExecAction(command=["{OWN}"]))
-    box = Container(
-        name="box", command=["{OWN}"], args=["{OWN}", "{{{{retries}}}}"], startup_probe=probe,
-        lifecycle=models.Lifecycle(post_start=models.LifecycleHandler(exec=probe.exec)),
-        init_containers=[UserContainer(name="first", image="a:1", command=["{OWN}"], mirror_volume_mounts=True)],
-        sidecars=[UserContainer(name="side", image="a:1", args=["{OWN}"])],
-        synchronization=models.Synchronization(mutexes=[models.Mutex(name="{OWN}")]),
-    )
-    shell = Script(name="shell", command=["sh"], source="{OWN}")
-    group = ContainerSet(name="group", containers=[ContainerNode(name="main", image="a:1", command=["{OWN}"])])
-    patched = Container(name="patched", command=["a"], pod_spec_patch='containers: [{{name: main, command: [{OWN}]}}]')
-    resource = Resource(name="resource", action="get", manifest="{{kind: Pod, metadata: {{name: {OWN}}}}}")
-    status = Container(name="status", command=["a"], env=[Env(name="A", value="{{{{workflow.status}}}}")])
-"""
 METHODS = {
     "mine": Method.IMPORTS,
     "drain": Method.REFERENCE,
@@ -45,14 +25,6 @@ METHODS = {
     **dict.fromkeys(("patched", "resource", "status"), Method.OPAQUE),
 }
 EVERY = [MINE, DRAIN | {"inputs": []}, *({"name": name, "python": f"mine.py:{name}"} for name in list(METHODS)[2:])]
-
-
-def site_with(folder: Path, given: Any, code: str = KINDS, **more: Any) -> Site:
-    return Site.load(written(folder, given, code, **more))
-
-
-def drill_of(site: Site) -> Any:
-    return of_drills(site, hooks.templates(site))
 
 
 def by_name(template: Any) -> dict[str, Any]:

@@ -14,8 +14,8 @@ from guards.kube.access import LEASE
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
-from tests.guards.talos.test_certificate import TALOS
 from tests.support.status.world import Person, parameters, reader, supervised, world
+from tests.support.talos.certificates import TALOS
 from tests.support.talos.pki import NOW
 from tests.workflows.plan.test_screens import next_roll
 from workflows.plan.ahead import Ahead, certificate_ends, look_ahead

@@ -9,27 +9,15 @@ import yaml
 
 from guards.core.lease_state import Pace
 from guards.core.permits import Gate
-from tests.support.cli.fixtures import ROOT
+from tests.support.plan.enforced import GATED, SITE, change
 from tests.support.status.world import Person, parameters, reader
-from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, written
-from tests.workflows.plan.test_files import newer
+from tests.support.verify.trees import CLUSTER, newer
 from workflows import template
 from workflows.live.mode import Mode
 from workflows.live.progress import Source, Usual, time_left
-from workflows.manifests.admission.objects import POLICY_FILE, files
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import of_cluster, of_files
-from workflows.plan.files import Files, read
 from workflows.plan.markdown import markdown
-from workflows.site import load
-
-SITE = load(ROOT / "rollout.yaml")
-GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(files(SITE)[POLICY_FILE])}"
-
-
-def change(folder: Path, before: str, after: dict[str, str]) -> Files:
-    committed(written(folder, KUSTOMIZED | {"lab/all.yaml": before}))
-    return read(str(written(folder, after)), "HEAD")
 
 
 @pytest.mark.thorough

@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.support.plan.enforced import GATED, SITE, change
 from tests.support.status.world import Person, parameters, reader
-from tests.support.verify.trees import CLUSTER, KUSTOMIZED, compared, ruled
-from tests.workflows.plan.test_enforced import GATED, SITE, change
-from tests.workflows.plan.test_files import newer
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, compared, newer, ruled
 from workflows import template
 from workflows.live.mode import Mode
 from workflows.plan.ahead import look_ahead

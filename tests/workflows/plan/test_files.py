@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify import topology
-from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, written
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, newer, written
 from workflows.live.insight import Level
 from workflows.plan.files import Files, NoPools, read
 
@@ -19,12 +19,6 @@ def edited(*edits: tuple[str, str], text: str = CLUSTER) -> dict[str, str]:
         assert old in text, old
         text = text.replace(old, new)
     return {"lab/all.yaml": text}
-
-
-def newer(pool: str, version: str = "v1.36.2", text: str = CLUSTER) -> dict[str, str]:
-    """Return the manifests with another Kubernetes version in one pool."""
-    before, name, after = text.partition(f"name: homelab-{pool}\n")
-    return {"lab/all.yaml": before + name + after.replace("v1.36.1", version, 1)}
 
 
 def change(folder: Path, files: dict[str, str]) -> Files:

@@ -7,9 +7,9 @@ import pytest
 from guards.core.gate.machines.order import in_order
 from guards.core.model import Machine, Pool, Ready
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
-from tests.guards.kube.capi.test_recorded import make_poll
 from tests.support.core.builders import CP, LONG_AGO, deleting, down, old, pool, snapshot
 from tests.support.core.builders import WORKERS as WORKER_SCOPE
+from tests.support.kube.recorded import make_poll
 from tests.support.status.world import poller, world
 from workflows.plan.order import is_settled
 

@@ -2,28 +2,15 @@
 
 import re
 from collections import Counter
-from dataclasses import replace
 from random import Random
 
 import pytest
 
 from guards.shared.rules import PRECONDITIONS
+from tests.support.plan.live import Live
 from tests.support.probes.served import METAL, TALOS, Probing
-from tests.support.status.world import Person, parameters, reader
-from workflows.live.mode import Mode
-from workflows.plan.ahead import look_ahead
-from workflows.plan.document import Plan, of_cluster
 
 pytestmark = pytest.mark.thorough
-
-
-class Live(Probing, Person):
-    """A cluster that both `plan` and a run can read."""
-
-    def planned(self, **given: str) -> Plan:
-        live = replace(reader(self), mode=Mode(enforce=True))
-        asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references", **given)
-        return of_cluster(look_ahead(live, asked))
 
 
 MISTAKES = {

@@ -4,29 +4,19 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import yaml
 
 from guards.core.permits import Gate, Override
+from tests.support.plan.protected import ONE_LESS, TWO_LESS, gate, permit
 from tests.support.plan.removals import commit, control_plane, without
 from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.pruning import ARGO
 from tests.support.verify.trees import CLUSTER
-from tests.workflows.plan.test_enforced import SITE
 from workflows.live.mode import Mode
-from workflows.manifests.admission import objects
 from workflows.plan import protection
 from workflows.plan.ahead import look_ahead
 from workflows.plan.commit import Removal
 from workflows.plan.document import Commits, Plan, of_cluster, of_files
 from workflows.site.clusters import Exempt
-
-
-def permit(**keys: object) -> dict[str, object]:
-    return objects.permit(SITE, SITE.clusters[0].model_copy(update={"protect": True} | keys))
-
-
-def gate(**keys: object) -> str:
-    return f"---\n{yaml.safe_dump(permit(**keys))}"
 
 
 def rejected(found: Plan | Commits) -> list[str]:
@@ -36,7 +26,6 @@ def rejected(found: Plan | Commits) -> list[str]:
 
 RENAMED = CLUSTER.replace("name: homelab-workers\n", "name: homelab-general\n")
 assert CLUSTER.count("replicas: 4") == 1
-ONE_LESS, TWO_LESS = (CLUSTER.replace("replicas: 4", f"replicas: {left}") for left in (3, 2))
 
 
 @pytest.mark.thorough

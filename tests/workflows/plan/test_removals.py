@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from tests.support.plan.enforced import GATED
 from tests.support.plan.removals import (
     AUTOSCALED,
     NONE,
@@ -21,9 +22,7 @@ from tests.support.plan.removals import (
 from tests.support.status.world import parameters, reader, world
 from tests.support.verify import topology
 from tests.support.verify.pruning import ARGO, FLUX, RENAMED
-from tests.support.verify.trees import CLUSTER
-from tests.workflows.plan.test_enforced import GATED
-from tests.workflows.plan.test_files import newer
+from tests.support.verify.trees import CLUSTER, newer
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Commits, Plan, of_cluster, of_files
 from workflows.plan.files import Files

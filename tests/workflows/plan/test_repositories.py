@@ -11,8 +11,8 @@ from guards.core.rollout.rules.strategy import strategy_of
 from guards.judge.successor import BLANK_POOL
 from tests.support.plan.removals import AUTOSCALED, NONE, Manifests, commit, compare, control_plane, deleted, outputs
 from tests.support.verify import topology
-from tests.support.verify.trees import CLUSTER, application, committed, flux, report, written
-from tests.workflows.plan.test_files import errors, newer, why
+from tests.support.verify.trees import CLUSTER, application, committed, flux, newer, report, written
+from tests.workflows.plan.test_files import errors, why
 from workflows.plan.document import of_files
 from workflows.plan.files import read
 from workflows.plan.screen import headline

@@ -13,8 +13,8 @@ import pytest
 
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.ended import ended
+from tests.support.status.screens import watched
 from tests.support.status.world import Person, parameters, reader, world
-from tests.workflows.status.test_screens import watched
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Plan, of_cluster
 from workflows.plan.markdown import markdown

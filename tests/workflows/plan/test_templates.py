@@ -10,8 +10,8 @@ import yaml
 from tests.support.checks.config import METAL
 from tests.support.plan.removals import Manifests, compare
 from tests.support.verify import topology
-from tests.support.verify.trees import CLUSTER, flux, written
-from tests.workflows.plan.test_files import errors, newer
+from tests.support.verify.trees import CLUSTER, flux, newer, written
+from tests.workflows.plan.test_files import errors
 from workflows import template
 from workflows.plan.document import of_files
 from workflows.plan.screen import headline

@@ -3,28 +3,15 @@
 from pathlib import Path
 
 import pytest
-import yaml
 
-from tests.support.checks.config import METAL, POOL, query
-from tests.support.verify.trees import CLUSTER
-from tests.workflows.plan.test_enforced import GATED, change
-from tests.workflows.plan.test_files import newer
-from workflows import template
+from tests.support.checks.config import POOL, query
+from tests.support.plan.enforced import GATED, change, planned
+from tests.support.verify.trees import newer
 from workflows.plan.document import Commits, of_files
-from workflows.site import load
 
 pytestmark = pytest.mark.thorough
 
 SLOW = query("ceph") | {"stableFor": "2h"}
-
-
-def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:
-    clusters = [{"name": "homelab", "infrastructure": METAL} | (cluster or {})]
-    document = {"image": {"tag": "1"}, "enforce": True, "clusters": clusters} | settings
-    (folder / "rollout.yaml").write_text(yaml.safe_dump(document))
-    exported = yaml.safe_dump(template.build(load(folder / "rollout.yaml")))
-    text = f"{GATED if document['enforce'] else CLUSTER}---\n{exported}"
-    return of_files(change(folder / "tree", text, newer(pool, text=text)))
 
 
 def by_rule(found: Commits) -> dict[str, str]:

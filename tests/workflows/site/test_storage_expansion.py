@@ -12,7 +12,7 @@ from guards.shared.storage import Disks, Entry, StorageKind, parse_storage
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from guards.storage.profile import patience, profile_of
 from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
-from tests.workflows.plan.test_waits import planned
+from tests.support.plan.enforced import planned
 from workflows import Site, SiteError, Storage
 from workflows.manifests import checks
 from workflows.manifests.run_defaults import site_values

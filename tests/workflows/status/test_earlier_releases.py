@@ -17,11 +17,9 @@ from guards.kube import legacy
 from guards.kube.argo.event_output import output
 from guards.kube.lease.annotations import lease_state_of
 from tests.support.core.builders import machine
-from tests.support.status.world import reader, world
+from tests.support.status.ended import report
 from workflows.live.run import read_run
-from workflows.report.compose import compose
 from workflows.report.record import Line, Report, Slot
-from workflows.report.remains import Remains
 from workflows.report.slots import slots as slots_of
 
 NOON = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
@@ -31,11 +29,6 @@ PAUSE = ("kubectl -n default annotate machinedeployment homelab-workers cluster.
 
 def recorded(release: str, name: str) -> Any:
     return json.loads((Path(__file__).parent / "recorded" / f"runs-{release}.json").read_text(encoding="utf-8"))[name]
-
-
-def report(workflow: dict[str, Any]) -> Report:
-    """Return the workflow's report for a cluster in which none of the run's Machines exists any more."""
-    return compose(Remains(workflow, reader(world("converged")).poll(), (), ()))
 
 
 def pairs(found: Report) -> list[tuple[str, str]]:

@@ -3,7 +3,6 @@
 Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/workflows/status/test_screens.py
 """
 
-import json
 import os
 from collections.abc import Callable
 from dataclasses import replace
@@ -13,11 +12,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
-from jsonschema import Draft202012Validator
 
 from guards.simulator import Simulation
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, commit
 from tests.support.status.ended import ended
+from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world
 from workflows.live.document import document, in_order_of_age
 from workflows.live.insight import ours
@@ -26,20 +25,10 @@ from workflows.live.situation import Situation
 from workflows.status.explain import explanation
 
 GOLDEN = Path(__file__).parent / "golden"
-SCHEMA = Draft202012Validator(
-    json.loads((Path(__file__).parents[3] / "status.schema.json").read_text(encoding="utf-8"))
-)
-"""A validator for the published schema of `status -o json`."""
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
 LOCK = "Waiting for capi-rollout/Mutex/default/homelab lock. Lock status: 0/1"
 NO_LEADER = "EtcdClusterHealthy is False: no leader"
 NO_IMAGE = "ImagePullBackOff: Back-off pulling image"
-
-
-def watched(scenario: str, minutes: float, **arguments: str) -> Simulation:
-    simulation = world(scenario)
-    supervised(simulation, minutes, **arguments)
-    return simulation
 
 
 def left(scenario: str, minutes: float) -> Simulation:

@@ -4,8 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, report, written
-from tests.workflows.plan.test_files import newer
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, report, written
 from workflows.plan.files import read
 from workflows.yamls.header import EARLIER_HEADER, HEADER
 

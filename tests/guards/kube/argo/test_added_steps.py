@@ -5,7 +5,8 @@ import pytest
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.argo.workflow import judge
-from tests.guards.kube.argo.test_outcome import GO, ME, OK, node, step, workflow
+from tests.guards.kube.argo.test_outcome import ME
+from tests.support.kube.workflows import GO, OK, node, step, workflow
 
 CONTROL_PLANE = step("control-plane", "Succeeded", OK, summary="done")
 

@@ -14,14 +14,11 @@ from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.replacements import parse_records, record_fields
 from guards.shared.hooks import encode_call
 from tests.support.gate.builders import succeeded
+from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import BEFORE, END
 from tests.support.rollouts.watched import inputs
 
 STORED = {"status": {"storedWorkflowTemplateSpec": {"templates": [{"name": "rounds"}]}}}
-
-
-def node(template: str, phase: str = "Succeeded", kind: str = "Steps", **fields: object) -> dict:
-    return {"templateName": template, "phase": phase, "type": kind, **fields}
 
 
 def phase_nodes(template: str, phase: str, **fields: object) -> dict:

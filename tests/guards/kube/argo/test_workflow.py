@@ -19,8 +19,9 @@ from guards.kube.argo.nodes import attempts, read_steps
 from guards.kube.argo.workflow import of_message, result_of_run, why_not_running
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
-from tests.guards.kube.argo.test_outcome import GO, ME, OK, step, workflow
+from tests.guards.kube.argo.test_outcome import ME
 from tests.support.core.builders import parameters
+from tests.support.kube.workflows import GO, OK, step, workflow
 from tests.support.messages import says
 
 RUNNING = step("workers", "Running", ("Error", "pod deleted"), ("Running", ""))

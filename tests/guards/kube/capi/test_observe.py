@@ -10,15 +10,12 @@ from guards.core.model import Pool, Snapshot
 from guards.kube.access import MACHINE_SET
 from guards.kube.capi.observe import RELIST_ALL, Observer
 from guards.kube.errors import Forbidden, Unreachable
-from tests.support.kube.served import CAPI, METAL, Objects, Served, StandingClock, observer
+from tests.support.kube.homelab import CONFIGS, NAMES, PLANES, homelab
+from tests.support.kube.served import CAPI, METAL, Served, StandingClock, observer
 from tests.support.kube.wire import (
     INFRASTRUCTURE,
-    cluster,
     control_plane,
-    control_plane_machine,
-    deployment,
     infrastructure_machine,
-    machine,
     machine_set,
     owned_by,
     reference,
@@ -28,24 +25,7 @@ from tests.support.messages import says
 
 NOON = datetime(2026, 1, 1, 12, 0, tzinfo=UTC)
 DEV = f"{INFRASTRUCTURE}/v1beta2/devmachines"
-CONFIGS = "bootstrap.cluster.x-k8s.io/v1alpha3/talosconfigs"
-PLANES = "controlplane.cluster.x-k8s.io/v1alpha3/taloscontrolplanes"
 BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
-NAMES = ("cp-1", "cp-2", "cp-3")
-
-
-def homelab(version: str) -> Objects:
-    """Return the objects of a converged cluster with three control-plane machines and three workers."""
-    workers = [machine(version, f"w-{number}") for number in (1, 2, 3)]
-    return {
-        f"{CAPI}/{version}/clusters": [cluster(version)],
-        f"{CAPI}/{version}/machines": [*(control_plane_machine(version, name) for name in NAMES), *workers],
-        f"{CAPI}/{version}/machinesets": [machine_set(version)],
-        f"{CAPI}/{version}/machinedeployments": [deployment(version)],
-        PLANES: [control_plane()],
-        CONFIGS: [talos_config(f"{name}-config") for name in NAMES],
-        METAL: [infrastructure_machine(f"{name}-metal") for name in NAMES],
-    }
 
 
 Serve = Callable[..., Served]

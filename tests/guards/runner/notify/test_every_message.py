@@ -17,9 +17,9 @@ from guards.parameters import Notify
 from guards.runner.notifier import Receiver
 from guards.simulator.scenarios import WORKERS
 from tests.guards.runner.notify.inbox import Inbox, receiver
-from tests.guards.runner.notify.test_alertmanager import alertmanager as alertmanager
-from tests.guards.runner.notify.test_alertmanager import alerts
 from tests.guards.runner.notify.test_telling import bench, ended, step
+from tests.support.alertmanager import alertmanager as alertmanager
+from tests.support.alertmanager import alerts
 from tests.support.driver import Killed
 from tests.support.remediation.bench import Bench, hang_at_birth
 

@@ -5,7 +5,6 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
 
 import pytest
 import yaml
@@ -15,24 +14,17 @@ from ci.cluster import images, pods
 from ci.cluster.settings import node_ip, pins
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from guards.storage.profile import STEP_READS, profile_of
+from tests.system.cluster.gate.drilled import OPTED_IN, hook
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab, NewLab
 from tests.system.cluster.gate.provision import apply_export
 from tests.system.cluster.gate.storage import CHECKED, set_storage
 from tests.system.cluster.management import Management, Object, Run, wait_for
-from tests.system.cluster.test_storage_step import Steps
+from tests.system.cluster.storage_steps import Steps
 
 pytestmark = pytest.mark.cluster("capi")
 
-FILE = Path(__file__).with_name("drill_hooks.py")
 TALOSCTL = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
 NO_IMAGE = {"name": "image", "container": {"image": "localhost/absent:1", "command": ["true"]}, "timeout": "45s"}
-
-
-def hook(function: str, **more: object) -> Object:
-    return {"name": function.replace("_", "-"), "python": f"{FILE}:{function}", "timeout": "90s", **more}
-
-
-OPTED_IN = {"beforeMachine": [hook("announce", drill=True)], "afterMachine": [hook("confirm", drill=True)]}
 
 
 def configure(lab: Lab, **settings: object) -> None:

@@ -10,7 +10,7 @@ import pytest
 from tests.system.cluster.gate.lab import CLUSTER, CP, DB, WEB, Lab, NewLab
 from tests.system.cluster.gate.layout import KUBEADM, Layout
 from tests.system.cluster.gate.verdict import condition
-from tests.system.cluster.management import Management, Object, wait_for
+from tests.system.cluster.management import Management, Object, wait_for, whoami
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -24,10 +24,6 @@ def settings(management: Management) -> Object:
     if management.list("pods", "capi-system"):
         return {"protect": True}
     return {"protect": True, "clusterApiUser": whoami(management)}
-
-
-def whoami(management: Management) -> str:
-    return management.kubectl("auth", "whoami", "-o", "jsonpath={.status.userInfo.username}")
 
 
 def sync(lab: Lab, *arguments: str) -> subprocess.CompletedProcess[str]:

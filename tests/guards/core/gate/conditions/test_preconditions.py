@@ -11,7 +11,7 @@ import pytest
 
 from guards.core.explain.findings import disabled_probes, not_checked
 from guards.core.gate.conditions.preconditions import are_current, reasons_not_to_start
-from guards.core.gate.plan import plan, wanted
+from guards.core.gate.plan import plan
 from guards.core.lease_state import Action, LeaseState
 from guards.core.outcomes import Outcome, Probed, Status
 from guards.core.poll import Poll
@@ -21,6 +21,7 @@ from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against
 from tests.support.gate.polls import NEW, OLD, cases, machine_set, make_poll, record
+from tests.support.gate.preconditions import permitted, with_results
 
 POOLS = {"cp": "TalosControlPlane cp", "w": "MachineDeployment w", "x": "MachineDeployment x"}
 WAITING = ["missing-template", "missing-secret", "host-match", "host-power", "host-contention"]
@@ -36,10 +37,6 @@ def probed(*outcomes: Outcome, **state) -> Poll:
     """Return a poll in which `references`, the only enabled precondition, has these outcomes."""
     poll = make_poll(**{"preconditions": "references"} | state)
     return with_results(poll, Probed(poll.now, {Probe.REFERENCES: outcomes}))
-
-
-def with_results(poll: Poll, results: Probed) -> Poll:
-    return replace(poll, snapshot=replace(poll.snapshot, probed=results))
 
 
 def versioned(cp: str, w: str = "", x: str = "", *, states=(), **rest) -> Poll:
@@ -69,10 +66,6 @@ def full(version: str) -> str:
 
 def reasons(poll: Poll) -> list[str]:
     return [each.rule for each in reasons_not_to_start(poll)]
-
-
-def permitted(poll: Poll) -> list[str]:
-    return [each.name for each in wanted(poll, Scope.WORKERS)]
 
 
 def hold_of(poll: Poll, pool: str):

@@ -1,0 +1,31 @@
+"""Plan a commit to a cluster in enforce mode."""
+
+from pathlib import Path
+
+import yaml
+
+from tests.support.checks.config import METAL
+from tests.support.cli.fixtures import ROOT
+from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, written
+from workflows import template
+from workflows.manifests.admission.objects import POLICY_FILE, files
+from workflows.plan.document import Commits, of_files
+from workflows.plan.files import Files, read
+from workflows.site import load
+
+SITE = load(ROOT / "rollout.yaml")
+GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(files(SITE)[POLICY_FILE])}"
+
+
+def change(folder: Path, before: str, after: dict[str, str]) -> Files:
+    committed(written(folder, KUSTOMIZED | {"lab/all.yaml": before}))
+    return read(str(written(folder, after)), "HEAD")
+
+
+def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:
+    clusters = [{"name": "homelab", "infrastructure": METAL} | (cluster or {})]
+    document = {"image": {"tag": "1"}, "enforce": True, "clusters": clusters} | settings
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(document))
+    exported = yaml.safe_dump(template.build(load(folder / "rollout.yaml")))
+    text = f"{GATED if document['enforce'] else CLUSTER}---\n{exported}"
+    return of_files(change(folder / "tree", text, newer(pool, text=text)))

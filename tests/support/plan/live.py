@@ -1,0 +1,18 @@
+"""A simulated cluster with the templates that `plan` reads."""
+
+from dataclasses import replace
+
+from tests.support.probes.served import Probing
+from tests.support.status.world import Person, parameters, reader
+from workflows.live.mode import Mode
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import Plan, of_cluster
+
+
+class Live(Probing, Person):
+    """A cluster that both `plan` and a run can read."""
+
+    def planned(self, **given: str) -> Plan:
+        live = replace(reader(self), mode=Mode(enforce=True))
+        asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references", **given)
+        return of_cluster(look_ahead(live, asked))
