@@ -7,12 +7,13 @@ from guards.checks.outcome import SEEN_LIMIT
 from guards.checks.session import WorkloadCluster
 from guards.core.heartbeats import GAP, Heartbeats, estimated
 from guards.core.model import Snapshot
+from guards.kube.access import SECRET
 from guards.kube.errors import KubeError
 from guards.kube.fields import mapping
 from guards.kube.ports import ManagementCluster
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS, connected_key
-from workflows.live.checks import SECRET, secrets_in
+from workflows.live.checks import secrets_in
 
 
 @dataclass
