@@ -5,6 +5,7 @@ filled in at use.
 """
 
 import json
+import os
 import re
 import subprocess
 from collections.abc import Callable, Iterable
@@ -24,12 +25,16 @@ CA = "@CA-BUNDLE@"
 
 
 def module_folder(module: str, version: str) -> str:
-    """Return the folder of a Go module in the module cache, downloading it if needed."""
+    """Return the folder of a Go module in the module cache, downloading it if needed.
+
+    A cached module needs no network: Go would ask the checksum database again for one that a go.sum has verified.
+    """
     command = ["go", "mod", "download", "-json", f"{module}@{version}"]
-    done = subprocess.run(command, cwd="/", capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise ClusterError(f"{module}@{version}: {done.stderr.strip() or done.stdout.strip()}; does `go version` work?")
-    return str(json.loads(done.stdout)["Dir"])
+    for settings in ({"GOPROXY": "off", "GOSUMDB": "off"}, {}):
+        done = subprocess.run(command, cwd="/", env=os.environ | settings, capture_output=True, text=True, check=False)
+        if not done.returncode:
+            return str(json.loads(done.stdout)["Dir"])
+    raise ClusterError(f"{module}@{version}: {done.stderr.strip() or done.stdout.strip()}; does `go version` work?")
 
 
 def kustomize(folder: str) -> list[Object]:
