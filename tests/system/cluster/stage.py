@@ -50,7 +50,7 @@ class Stage:
     def close(self) -> None:
         self._pool.shutdown(cancel_futures=True)
         for name in self._founded:
-            self._management.kubectl("delete", "cluster", name, "--wait=false")
+            self._management.kubectl("delete", "cluster", name, "--wait=false", "--ignore-not-found")
 
     def _play(self, scenario: Scenario) -> Any:
         name = self._free.get()

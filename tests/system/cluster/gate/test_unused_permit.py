@@ -5,20 +5,22 @@ import pytest
 from tests.system.cluster.disturbed import kill_step
 from tests.system.cluster.gate.faults import back_off
 from tests.system.cluster.gate.lab import CP, WEB, Lab, NewLab, version
-from tests.system.cluster.management import Run, wait_for
+from tests.system.cluster.management import LabFailed, Run, played_well, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
-def with_unused_permit(lab: Lab) -> Run:
+def with_unused_permit(new_lab: NewLab) -> tuple[Lab, Run]:
+    lab = new_lab({CP: 1, WEB: 2})
     lab.nudges = False
     lab.commit(1, WEB)
     back_off(lab)
     run = lab.submit("workers")
     lab.until(run, "a permit", lambda: lab.seen.outstanding)
-    lab.printed(run, r"\[back-off\]")
-    assert lab.seen.departures == []
-    return run
+    lab.until(run, "the back-off", lambda: lab.seen.departures or "[back-off]" in lab.log(run), every=3)
+    if lab.seen.departures:
+        raise LabFailed("the controller's own retry used the permit")
+    return lab, run
 
 
 def finish(lab: Lab, run: Run) -> None:
@@ -31,8 +33,7 @@ def finish(lab: Lab, run: Run) -> None:
 
 
 def test_new_commit_invalidates_a_permit_that_the_controller_has_not_used_yet(new_lab: NewLab) -> None:
-    lab = new_lab({CP: 1, WEB: 2})
-    run = with_unused_permit(lab)
+    lab, run = played_well(lambda: with_unused_permit(new_lab))
     lab.commit(2, WEB)
     lab.finish(run, 3, "new-run")
     lab.assert_held(5)
@@ -41,8 +42,7 @@ def test_new_commit_invalidates_a_permit_that_the_controller_has_not_used_yet(ne
 
 
 def test_permit_left_unused_by_a_deleted_run_allows_no_removal_after_a_new_commit(new_lab: NewLab) -> None:
-    lab = new_lab({CP: 1, WEB: 2})
-    run = with_unused_permit(lab)
+    lab, run = played_well(lambda: with_unused_permit(new_lab))
     kill_step(lab.management, run.pod("workers"), lab.namespace)
     lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
     lab.commit(2, WEB)

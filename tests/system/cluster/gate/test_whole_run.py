@@ -8,10 +8,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from guards.core.rollout.rules.waiting import SHORTEST_SUSPENSION
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.system.cluster.gate.hooked import calls, hooks
 from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab
-from tests.system.cluster.management import Object, Run, played_well
+from tests.system.cluster.management import LabFailed, Object, Run, played_well
 from workflows.manifests.rounds import BATCH
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
@@ -46,11 +47,14 @@ def test_hooks_surround_each_machine_of_a_run_with_a_window_a_repair_and_an_appr
     pools = {CP: 3, WEB: 3}
 
     def roll() -> tuple[Lab, Run, str]:
-        opens = datetime.fromtimestamp(time.time(), UTC) + timedelta(minutes=3)
+        opens = datetime.fromtimestamp(time.time() // 60 * 60, UTC) + timedelta(minutes=4)
         waits = {"windows": [f"{opens:%H:%M} 3h"], "approval": {"beforeWorkers": True}}
         lab = new_lab(pools, settings=hooks() | waits)
         lab.commit(1, WEB, CP)
         run = lab.submit()
+        lab.printed(run, r"\[window\]|\[hook\]")
+        if time.time() > (opens - SHORTEST_SUSPENSION).timestamp():
+            raise LabFailed("the run started too late to be suspended for the window")
         follow(lab, run, "the approval request", lambda: approvals(run) == ["Running"], **pools)
         assert "-waits-for-window" in lab.graph(run)
         assert (lab.available(CP, 1), len(lab.seen.departures)) == (3, 3)
