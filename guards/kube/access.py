@@ -55,6 +55,7 @@ TASK_RESULT = Kind("WorkflowTaskResult", ARGO, "workflowtaskresults", WORKFLOW.v
 LEASE = Kind("Lease", COORDINATION, "leases", ("v1",))
 EVENT = Kind("Event", EVENTS, "events", ("v1",))
 SECRET = Kind("Secret", "", "secrets", ("v1",))
+CLAIM = Kind("PersistentVolumeClaim", "", "persistentvolumeclaims", ("v1",))
 TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
 TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME = "cabpt-system", "cabpt-controller-manager"
 """Where the Talos bootstrap provider's manifests put its Deployment."""

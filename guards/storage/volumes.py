@@ -3,14 +3,13 @@
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from guards.kube.access import Kind
+from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import at, is_deleting, items, owner, required, string_map, text, texts
 from guards.kube.ports import Object
 
 NODE = Kind("Node", "", "nodes", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
-CLAIM = Kind("PersistentVolumeClaim", "", "persistentvolumeclaims", ("v1",))
 VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 
 Requirement = tuple[str, str, tuple[str, ...]]

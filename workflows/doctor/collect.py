@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from guards.core.permits import Gate
 from guards.kube.access import (
+    CLAIM,
     CLUSTER,
     LEASE,
     MACHINE,
@@ -27,7 +28,6 @@ from guards.kube.permits import enforcement, with_status
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
-from guards.storage.volumes import CLAIM
 from workflows.doctor import access
 from workflows.doctor.controllers import IMAGE, config_map_of, container_of
 from workflows.doctor.facts import Facts

@@ -3,10 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from guards.kube.access import SECRET, Kind
+from guards.kube.access import CLAIM, SECRET, Kind
 from guards.kube.fields import flag, items, mapping, text
 from guards.kube.ports import Object
-from guards.storage.volumes import CLAIM
 from workflows.manifests.hook_access import VOLUME
 
 

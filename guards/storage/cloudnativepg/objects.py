@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from guards.kube.access import Kind
+from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import (
     annotation,
@@ -22,7 +22,7 @@ from guards.kube.fields import (
 from guards.kube.ports import Object
 from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, State
 from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
-from guards.storage.volumes import CLAIM, POD, Node, is_ready
+from guards.storage.volumes import POD, Node, is_ready
 
 CLUSTER = Kind("Cluster", GROUP, "clusters", ("v1",))
 JOB = Kind("Job", "batch", "jobs", ("v1",))

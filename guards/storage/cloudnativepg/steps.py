@@ -6,7 +6,7 @@ from datetime import datetime
 
 from pydantic import TypeAdapter, ValidationError
 
-from guards.kube.access import LEASE, Kind
+from guards.kube.access import CLAIM, LEASE, Kind
 from guards.kube.errors import Conflict, NotFound
 from guards.kube.fields import instant, required
 from guards.kube.ports import Object
@@ -14,7 +14,7 @@ from guards.storage.cloudnativepg import rules
 from guards.storage.cloudnativepg.model import Part, Recorded, State
 from guards.storage.cloudnativepg.objects import JOB, parts, read_state
 from guards.storage.steps import Action, Call, Record, Refused
-from guards.storage.volumes import CLAIM, NODE, POD, VOLUME, Volume, local_volumes, read_node, read_volume
+from guards.storage.volumes import NODE, POD, VOLUME, Volume, local_volumes, read_node, read_volume
 
 _RECORDED = TypeAdapter(list[Recorded])
 _PAUSE, _LOOKS = 2, 8

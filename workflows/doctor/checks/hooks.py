@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
+from guards.kube.access import CLAIM
 from guards.kube.fields import mapping, text
 from guards.kube.ports import Object
-from guards.storage.volumes import CLAIM
 from workflows.doctor.collect import hook_needs
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, STORAGE_CLASS
