@@ -1,5 +1,6 @@
 """The `export` command."""
 
+import shlex
 from pathlib import Path
 from typing import Annotated
 
@@ -60,11 +61,17 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     for text in filter(None, (*(todo.text().rstrip() for todo in found.todos), *notes)):
         say(text)
     if (check or diff) and (rows or todos):
-        raise Problem(Exit.REFUSED, _differs(len(rows), len(found.files), len(todos)))
+        raise Problem(Exit.REFUSED, _differs(len(rows), len(found.files), len(todos), _writing(site, only, image)))
     say(f"{len(found.files)} files, {len(rows)} written" if rows else f"{len(found.files)} files are up to date")
 
 
-def _differs(changed: int, files: int, todos: int) -> str:
-    parts = [f"{changed} of {files} files differ. Next: capi-rollout export"] if changed else []
+def _writing(site: Path, only: str | None, image: bool) -> str:
+    """Return the command that writes exactly what a check with these flags has compared."""
+    flags = [*(["--site", str(site)] if site != SITE else []), *(["--only", only] if only else [])]
+    return shlex.join(["capi-rollout", "export", *flags, *(["--image"] if image else [])])
+
+
+def _differs(changed: int, files: int, todos: int, command: str) -> str:
+    parts = [f"{changed} of {files} files differ. Next: {command}"] if changed else []
     parts += [f"{todos} of your kustomizations need changes. Next: make the edits listed above"] if todos else []
     return ". ".join(parts)

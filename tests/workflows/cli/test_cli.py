@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -75,6 +76,22 @@ def test_export_check_passes_after_export_and_fails_after_manual_edit(run: Run, 
     assert json.loads(run("export", "-o", "json").stdout)["changes"] == [
         {"path": str(template.relative_to(folder)), "change": "update"}
     ]
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("flags", [(), ("--only", "homelab-workers"), ("--image",)])
+def test_command_after_a_failed_check_keeps_its_flags_and_makes_it_pass(
+    run: Run, folder: Path, flags: tuple[str, ...]
+) -> None:
+    (folder / "my site").mkdir()
+    site = (folder / "rollout.yaml").rename(folder / "my site/rollout.yaml")
+    export = ["export", "--site", str(site), *flags]
+    run("export", "--site", str(site))
+    for path in site.with_name("overlay").rglob("machine-deployment.yaml"):
+        path.write_text(path.read_text() + "# edited\n")
+    suggested = shlex.split(run(*export, "--check").stderr.split("differ. Next: capi-rollout ")[1])
+    assert suggested == export
+    assert (run(*suggested).exit_code, run(*export, "--check").exit_code) == (0, 0)
 
 
 @pytest.mark.thorough
