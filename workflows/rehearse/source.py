@@ -13,6 +13,7 @@ from workflows.rehearse.own import EXAMPLE
 from workflows.site import Site
 from workflows.terminal.console import Problem, say
 from workflows.terminal.options import SITE, Target, Which, load_site
+from workflows.yamls.hints import did_you_mean
 
 NEXT = "Next: add --from-cluster"
 
@@ -100,13 +101,15 @@ class Source:
         be assumed.
         """
         where = self.which.target().parameters
-        key = (where.cluster_namespace, where.cluster_name)
+        wanted = f"{where.cluster_namespace}/{where.cluster_name}"
         site = self._site()
-        found = next((each for each in site.clusters if (each.namespace, each.name) == key), None) if site else None
-        if site is None or found is None:
-            raise Problem(Exit.USAGE, f"no config file describes {'/'.join(key)}. {NEXT}")
+        if site is None:
+            raise Problem(Exit.USAGE, f"no config file describes {wanted}. {NEXT}")
+        path, listed = self.which.site or SITE, {f"{each.namespace}/{each.name}": each for each in site.clusters}
+        if (found := listed.get(wanted)) is None:
+            near = did_you_mean(wanted, listed) or "."
+            raise Problem(Exit.USAGE, f"{path} has no cluster {wanted}{near} {NEXT}, or correct --cluster")
         described, assumed = blueprint.of_site(site, found)
         if assumed:
-            path = self.which.site or SITE
             say(f"{path} does not list the pools of {found.name}; assuming {', '.join(assumed)}. {NEXT}")
         return described

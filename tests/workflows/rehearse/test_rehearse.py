@@ -234,3 +234,9 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     assert not any(secret in text for secret in (CANARY, "10.90.", "homelab-workers-1"))
     again = run("rehearse", "--snapshot", "own.yaml", "--only", "homelab-workers")
     assert again.stdout.splitlines()[:-1] == result.stdout.splitlines()[:-1], "the same without the cluster"
+
+
+def test_mistyped_cluster_names_the_config_file_and_the_closest_cluster(run: Run) -> None:
+    result = run("rehearse", "--site", "rollout.yaml", "--cluster", "homelb")
+    assert result.exit_code == Exit.USAGE
+    assert "rollout.yaml has no cluster default/homelb, did you mean default/homelab? Next: " in result.stderr
