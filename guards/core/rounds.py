@@ -70,6 +70,9 @@ class HookRun:
     failure: str = ""
     """The hook that failed, and how; empty if all succeeded."""
     results: Mapping[str, str] = field(default_factory=dict)
+    machine: str = ""
+    successor: str = ""
+    """This and `machine` are the values that the hooks were called with."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -108,12 +108,9 @@ def names_in_call(call: str) -> tuple[str, ...]:
     return tuple(_decoded(call))
 
 
-def run_in_call(call: str) -> str:
-    """Return the name of the run's Workflow from the hook inputs in `call`, or an empty string if it is missing.
-
-    `call` is a string made by `encode_call`.
-    """
-    return next((values.get("run", "") for values in _decoded(call).values()), "")
+def value_in_call(call: str, key: str) -> str:
+    """Return a value that all hooks share, such as `run`, from a result of `encode_call`. Empty if it is missing."""
+    return next((values.get(key, "") for values in _decoded(call).values()), "")
 
 
 def pool_name(key: str) -> str:

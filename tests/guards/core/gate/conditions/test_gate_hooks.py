@@ -71,7 +71,7 @@ def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_
         (in_round("w-1", ran(START, snapshot=""), ran(BEFORE, prepare="")), []),
         (in_round("w-1", ran(START, "failed", snapshot=""), ran(BEFORE, "failed", prepare="")), [START, BEFORE]),
         (in_round("w-1", ran(START, number=6, snapshot=""), ran(BEFORE, number=6, prepare="")), [BEFORE]),
-        (in_round("w-1", ran(START, other=""), ran(BEFORE, snapshot="")), [START]),
+        (in_round("w-1", ran(START, other=""), ran(BEFORE, snapshot="")), [START, BEFORE]),
         (in_round("w-1", ran(AFTER, prepare="")), [START, BEFORE]),
         (in_round("w-2", ran(BEFORE, prepare="")), [START, BEFORE]),
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
