@@ -18,6 +18,8 @@ from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
 
 pytestmark = pytest.mark.thorough
 SEEDS = [pytest.param(n, marks=() if n < 4 else pytest.mark.deep) for n in range(60)]
+SEEN_AFTER = 15
+"""The seconds within which a run learns that a hook has ended."""
 BOTH = {BEFORE: ["prepare"], AFTER: ["purge"]}
 soaks = pytest.mark.parametrize("soak", [{}, SOAKING], ids=["no soak", "soak"])
 phases = pytest.mark.parametrize("hooks", [BOTH, {BEFORE: ["prepare"]}], ids=["both hooks", "no afterMachine"])
@@ -121,9 +123,12 @@ class Counted(Hooked):
                 if not calls or calls[0].values["successor"] not in successors:
                     yield f"{each} lacks its own {AFTER} {name} before {deadline}"
                     continue
+                # The update's `prepared` is kept until the run has seen the update's hook succeed.
+                unseen = (c for c in used if (c.machine, c.name) == (machine, name) and c.ended + SEEN_AFTER > each.at)
+                kept = {call.values["prepared"] for call in unseen if not permits}
                 used.append(calls[0])
                 expected = results.get(name, next(iter(results.values())) if len(results) == 1 else "")
-                if (prepared := calls[0].values["prepared"]) != expected and (permits or prepared):
+                if (prepared := calls[0].values["prepared"]) not in {expected, *kept} and (permits or prepared):
                     yield f"{each}: {name} got prepared={prepared!r}, not {expected!r}"
 
     def timeline(self) -> str:
