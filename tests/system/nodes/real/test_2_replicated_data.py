@@ -89,7 +89,10 @@ def caught_up(members: Servers) -> int:
 
 
 def test_rollout_with_a_health_check_and_a_rejoin_hook_loses_no_acknowledged_write(lab: Lab, store: Store) -> None:
-    rules = [{"apiGroups": ["apps"], "resources": ["daemonsets"], "verbs": ["get", "list"]}]
+    rules = [
+        {"apiGroups": ["apps"], "resources": ["daemonsets"], "verbs": ["get", "list"]},
+        {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["list"]},  # if it is connected
+    ]
     lab.management.secret("capi-rollout-kubeconfigs", {f"{lab.name}.{lab.name}": lab.account("checks", rules)})
     lab.management.secret("store-hook", {"kubeconfig": (lab.folder / "store-hook").read_text()})
     shutil.copy(store_hook.__file__, lab.folder)
