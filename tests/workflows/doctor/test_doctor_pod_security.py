@@ -85,8 +85,9 @@ def test_generated_event_bus_that_runs_as_root_is_reported(
 def test_documented_setting_passes_and_is_that_of_the_test_cluster(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
-    (block,) = re.findall(r"```yaml\n(executor:.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
+    (block,) = re.findall(r"```yaml\n(data:\n  executor:.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
     set_label(cluster, "enforce=restricted")
-    configure(cluster, yaml.safe_load(block))
+    setting = {key: yaml.safe_load(value) for key, value in yaml.safe_load(block)["data"].items()}
+    configure(cluster, setting)
     assert [result for result, _ in check(run, cluster, folder, "pod-security")] == ["good"]
-    assert yaml.safe_load(block) == executor(EXECUTOR["securityContext"])
+    assert setting == executor(EXECUTOR["securityContext"])
