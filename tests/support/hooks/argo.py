@@ -152,7 +152,7 @@ class HookedRun(WatchedRun):
     def after_rollout(self, path: str) -> None:
         lab, journal = self.cluster, Outputs()
         flaky, lab.around_write, lab.caller = lab.around_write, lambda body, send: send(), self.parameters
-        result = run_step("conclude", Environment(lab, lab, journal), self.parameters)
+        result = retried(lambda: run_step("conclude", Environment(lab, lab, journal), self.parameters), lab.advance)
         lab.around_write, lab.caller = flaky, None
         assert result.exit == 0, result.sentence
         if call := journal.values["call"]:
