@@ -14,8 +14,6 @@ from kubernetes.dynamic import DynamicClient, Resource
 from urllib3 import HTTPResponse
 from urllib3.exceptions import HTTPError
 
-from guards.kube.access import pluralized
-
 Object = dict[str, Any]
 
 
@@ -110,19 +108,3 @@ class Api:
 def _events(answer: HTTPResponse) -> Iterator[Object]:
     with answer, suppress(HTTPError, ValueError):  # after `shutdown`, a read can return undecrypted bytes
         yield from (event for event in map(json.loads, answer) if event["type"] != "ERROR")
-
-
-def schemaless(group: str, scope: str, versions: tuple[str, ...], kind: str) -> Object:
-    anything = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-    each = {"served": True, "subresources": {"status": {}}, "schema": anything}
-    return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{pluralized(kind)}.{group}"},
-        "spec": {
-            "group": group,
-            "scope": scope,
-            "names": {"kind": kind, "plural": pluralized(kind)},
-            "versions": [each | {"name": name, "storage": name == versions[0]} for name in versions],
-        },
-    }

@@ -24,7 +24,7 @@ from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.volumes import local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
 from tests.support.connect.sites import SCALE, check, config, hooks
-from tests.system.cluster.api import schemaless
+from tests.system.cluster.crds import schemaless
 from tests.system.cluster.management import wait_for
 from tests.system.cluster.private_api import issuing_tokens, private_api
 from workflows.cli import app

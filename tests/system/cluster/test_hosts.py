@@ -35,8 +35,9 @@ from guards.simulator import LAB, Simulation
 from tests.support.hosts.cases import CASES, Case
 from tests.support.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
 from tests.system.cluster.admission import path_of, until
-from tests.system.cluster.api import Object, schemaless
+from tests.system.cluster.api import Object
 from tests.system.cluster.community import STRICT, TALOS_KINDS, Lab, crds_in
+from tests.system.cluster.crds import schemaless
 from tests.system.cluster.test_community import Modules, management
 from workflows.doctor.collect import _denied
 from workflows.manifests import rbac
