@@ -108,9 +108,9 @@ def names_in_call(call: str) -> tuple[str, ...]:
     return tuple(_decoded(call))
 
 
-def value_in_call(call: str, key: str) -> str:
-    """Return a value that all hooks share, such as `run`, from a result of `encode_call`. Empty if it is missing."""
-    return next((values.get(key, "") for values in _decoded(call).values()), "")
+def values_in_call(call: str) -> dict[str, str]:
+    """Return the first hook's values in a result of `encode_call`, for those that all share, such as `run`."""
+    return next(iter(_decoded(call).values()), {})
 
 
 def pool_name(key: str) -> str:

@@ -9,7 +9,7 @@ from guards.kube.argo.event_output import input_of, output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
-from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, value_in_call
+from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, values_in_call
 from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
@@ -89,7 +89,8 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
         if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):
             continue
         call = input_of(node, CALL)
-        if run and value_in_call(call, "run") not in ("", run):  # copied by `argo resubmit --memoized`
+        values = values_in_call(call)
+        if run and values.get("run", "") not in ("", run):  # copied by `argo resubmit --memoized`
             continue
         names = names_in_call(call)
         results = {name: output(node, name) for name in names}
@@ -99,8 +100,8 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
             names=names,
             failure=_failure(nodes, node_id, phase),
             results={name: value for name, value in results.items() if len(value.encode()) <= LONGEST_RESULT},
-            machine=value_in_call(call, "machine"),
-            successor=value_in_call(call, "successor"),
+            machine=values.get("machine", ""),
+            successor=values.get("successor", ""),
         )
 
 
