@@ -14,7 +14,6 @@ EXPECTED = {
     "string_type": "a string (quote it if it looks like a number)",
     "int_type": "an integer",
     "bool_type": "true or false",
-    "model_type": "a mapping",
     "dict_type": "a mapping",
     "tuple_type": "a list",
     "greater_than_equal": "{ge} or more",
@@ -52,10 +51,13 @@ def _complaint(
     if kind == "value_error":
         return str(context["error"])
     if kind == "extra_forbidden":
-        known = _siblings(model, problem["loc"])
+        known = _keys_at(model, problem["loc"][:-1])
         if (parent := nested.get(problem["loc"][-1])) in known:
             return f"unknown key here; move it under `{parent}`"
         return "unknown key" + (did_you_mean(str(problem["loc"][-1]), known) or f", expected one of {', '.join(known)}")
+    if kind == "model_type":
+        known = _keys_at(model, problem["loc"])
+        return f"seen {_seen(problem['input'])}, expected a mapping; its keys are {', '.join(known)}"
     expected = forms[context["pattern"]] if kind == "string_pattern_mismatch" else EXPECTED[kind].format(**context)
     seen = node.typed if kind == "string_type" and node.typed else _seen(problem["input"])
     return f"seen {seen}, expected {expected}"
@@ -84,9 +86,9 @@ def _found(root: Node, keys: Keys) -> tuple[Node, str]:
     return here, path.removeprefix(".") or "the file"
 
 
-def _siblings(model: type[BaseModel], keys: Keys) -> list[str]:
-    """Return the valid keys of the mapping that holds the last of `keys`."""
-    for key in keys[:-1]:
+def _keys_at(model: type[BaseModel], keys: Keys) -> list[str]:
+    """Return the valid keys of the mapping that `keys` lead to."""
+    for key in keys:
         if isinstance(key, str):
             field = next(info for name, info in model.model_fields.items() if key in (info.alias, name))
             model = _model_of(field.annotation)

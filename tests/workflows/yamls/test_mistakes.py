@@ -46,10 +46,10 @@ POOL = "clusters:\n- pools:\n  - poolName: a\n    "
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("- a", "f:1: the file: seen a list, expected a mapping"),
+        ("- a", "f:1: the file: seen a list, expected a mapping; its keys are clusters"),
         ("cluster: {}", "f:1: cluster: unknown key, did you mean clusters?"),
         ("clusters: 3", "f:1: clusters: seen 3, expected a list"),
-        ("clusters:\n- 3", "f:2: clusters[0]: seen 3, expected a mapping"),
+        ("clusters:\n- 3", "f:2: clusters[0]: seen 3, expected a mapping; its keys are pools, controlPlane"),
         ("clusters:\n- {}\n- controlPlane: {}", "f:3: clusters[1].controlPlane.poolName: missing"),
         (
             "clusters:\n- controlPlane:\n    poolName: Ab",
@@ -104,4 +104,4 @@ def test_error_in_aliased_value_is_reported_once() -> None:
 
 
 def test_top_level_error_is_reported_at_document_start() -> None:
-    assert told("# note\n- a\n") == ["f:2: the file: seen a list, expected a mapping"]
+    assert told("# note\n- a\n") == ["f:2: the file: seen a list, expected a mapping; its keys are clusters"]
