@@ -52,6 +52,11 @@ class Round:
 
     Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
     """
+    update: str = ""
+    """The machine's `roster.update_of` when the latest hooks were called. Their result counts until that changes.
+
+    This does not depend on the RolloutPermit, because a pod can die between writing that and the Lease.
+    """
     abandoned: str = ""
     """Why the round ended before its replacement was complete, such as that another machine goes first."""
 

@@ -1,168 +1,24 @@
 """Tests that a hook's success counts only for the departure, a removal or an in-place update, that it ran for."""
 
 import json
-import math
-from dataclasses import dataclass
 from random import Random
 
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import community, faults
-from guards.simulator.updates import start_update
+from guards.simulator import METAL, faults
 from tests.support.hooks import argo
-from tests.support.hooks.argo import AFTER, BEFORE, Call, Hooked, HookedRun
+from tests.support.hooks.argo import AFTER, BEFORE, HookedRun
+from tests.support.hooks.counted import BOTH, Counted, in_place
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.judge import available, leaving
 from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates")]
 SEEDS = [pytest.param(n, marks=() if n < 4 else pytest.mark.deep) for n in range(60)]
-SEEN_AFTER = 15
-"""The seconds within which a run learns that a hook has ended."""
-BOTH = {BEFORE: ["prepare"], AFTER: ["purge"]}
 soaks = pytest.mark.parametrize("soak", [{}, SOAKING], ids=["no soak", "soak"])
 phases = pytest.mark.parametrize("hooks", [BOTH, {BEFORE: ["prepare"]}], ids=["both hooks", "no afterMachine"])
 second_commits = pytest.mark.parametrize("second", ["update", "removal"])
-
-
-@dataclass
-class Departure:
-    at: float
-    machine: str
-    kind: str
-    """`update` or `removal` by a controller, or `deletion` by hand."""
-
-
-@dataclass
-class Permit:
-    at: float
-    machine: str
-    healthy: bool
-
-
-class Counted(Hooked):
-    """A cluster with an oracle that counts departures. The Judge counts Machines, and so misses a second one."""
-
-    def __init__(self, *changed: str, **options) -> None:
-        self.departures: list[Departure] = []
-        self.given: dict[tuple, Permit] = {}
-        super().__init__(*changed, **options)
-        self.founders = {machine.name for machine in self.machines()}
-        self.result_of = lambda call: f"{call.machine} at {call.started}"
-        self.each_event.append(self._note_removals)
-
-    def _note_removals(self) -> None:
-        for name, removal in self.judge.removals.items():
-            if set(self.kinds(name)) <= {"update"}:
-                self.departures.append(Departure(removal.at, name, "removal"))
-
-    def update_status(self, kind, namespace, body, *, dry_run=False):
-        before = len(self.grants)
-        stored = super().update_status(kind, namespace, body, dry_run=dry_run)
-        entries = (each for each in self.unrevoked if each["kind"] == "Machine")
-        named = [(each["name"], each["grantedAt"]) for each in entries]
-        workers = (each for each in self.grants[before:] if each.pool is not self.control_plane)
-        for key in named + [(name, each.at) for each in workers for name in each.machines]:
-            if key not in self.given:
-                self.given[key] = Permit(self.seconds, key[0], available(self.machine(key[0])))
-        return stored
-
-    def kinds(self, name: str) -> list[str]:
-        return [each.kind for each in self.departures if each.machine == name]
-
-    def commit_again(self, kind: str = "update") -> None:
-        self.control_plane.in_place = kind == "update"
-        self.commit("cp")
-
-    def delete(self, name: str) -> None:
-        self.departures.append(Departure(self.seconds, name, "deletion"))
-        faults.delete(self, name)
-
-    def names(self, phase: str, machine: str) -> list[str]:
-        pool = "control-plane" if machine.startswith("cp-") else f"workers/{machine.split('-')[0]}"
-        return [name for key in ("", pool) for name in self.hooks.get(key, {}).get(phase, ())]
-
-    def successes(self, phase: str, name: str, machine: str, since: float, until: float) -> list[Call]:
-        calls = (call for call in self.called(phase, machine) if call.ok and call.name == name)
-        return [call for call in calls if since <= call.started and call.ended <= until]
-
-    def is_cut_short(self, update: Departure) -> bool:
-        """Return whether the machine was deleted before this update's `afterMachine` was due.
-
-        The update then never ends, and one `afterMachine` with the update's `prepared` serves both.
-        """
-        later = [each.kind for each in self.departures if each.machine == update.machine and each.at > update.at]
-        calls = (call for call in self.called(AFTER, update.machine) if call.started > update.at)
-        return later == ["deletion"] and all(call.values["successor"] != update.machine for call in calls)
-
-    def objections(self):
-        previous: dict[str, Departure] = {}
-        used: list[Call] = []
-        for each in self.departures:
-            machine, earlier = each.machine, previous.get(each.machine)
-            previous[machine], since = each, earlier.at if earlier else 0
-            if earlier and self.is_cut_short(earlier):
-                continue
-            permits = [one.at for one in self.given.values() if one.machine == machine and since < one.at <= each.at]
-            if not permits and each.kind != "deletion":
-                yield f"{each} has no permit of its own"
-            results = {}
-            for name in self.names(BEFORE, machine):
-                if calls := self.successes(BEFORE, name, machine, since, max(permits, default=each.at)):
-                    results[name] = self.result_of(calls[-1])
-                elif permits:
-                    yield f"{each} was permitted without its own {BEFORE} {name}"
-            others = (one.at for one in self.given.values() if one.healthy and one.machine != machine)
-            deadline = min((at for at in others if at > each.at), default=math.inf)
-            stays = each.kind == "update" and not self.is_cut_short(each)
-            successors = {machine} if stays else {*self.removed, *(m.name for m in self.machines())} - self.founders
-            for name in self.names(AFTER, machine):
-                calls = self.successes(AFTER, name, machine, each.at, deadline)
-                calls = [call for call in calls if (call.values["successor"] == machine) == stays and call not in used]
-                if not calls or calls[0].values["successor"] not in successors:
-                    yield f"{each} lacks its own {AFTER} {name} before {deadline}"
-                    continue
-                # The update's `prepared` is kept until the run has seen the update's hook succeed.
-                unseen = (c for c in used if (c.machine, c.name) == (machine, name) and c.ended + SEEN_AFTER > each.at)
-                kept = {call.values["prepared"] for call in unseen if not permits}
-                used.append(calls[0])
-                expected = results.get(name, next(iter(results.values())) if len(results) == 1 else "")
-                if (prepared := calls[0].values["prepared"]) not in {expected, *kept} and (permits or prepared):
-                    yield f"{each}: {name} got prepared={prepared!r}, not {expected!r}"
-
-    def timeline(self) -> str:
-        lines = [(each.at, f"{each.kind} of {each.machine}") for each in self.departures]
-        lines += [(each.at, f"permit for {each.machine}") for each in self.given.values()]
-        for call in self.calls:
-            values = {key: call.values[key] for key in ("successor", "prepared") if call.values[key]}
-            lines.append((call.started, f"{call.phase} {call.name} {call.machine} {values} ok={call.ok}"))
-        return "\n".join(f"{at:7.1f} {text}" for at, text in sorted(lines))
-
-    def finished_safely(self, repeats: int = 0) -> None:
-        """Assert that the latest run succeeded, and each departure had its own hooks with at most `repeats` more."""
-        print(self.timeline())
-        self.last.succeeded()
-        for phase in (BEFORE, AFTER):
-            due = sum(len(self.names(phase, each.machine)) for each in self.departures)
-            assert len(self.called(phase)) <= due + repeats
-        assert not (objections := "; ".join(self.objections())), objections
-
-
-@pytest.fixture(autouse=True)
-def _count_updates(monkeypatch):
-    def counted(lab, machine, template):
-        lab.departures.append(Departure(lab.seconds, machine.name, "update"))
-        start_update(lab, machine, template)
-
-    monkeypatch.setattr(community, "start_update", counted)
-
-
-def in_place(hooks: dict = BOTH, **options) -> Counted:
-    lab = Counted(provider="talos-community", hooks={"": hooks}, workers={"w": 1}, **options)
-    lab.commit_again()
-    lab.advance(3)
-    return lab
 
 
 @soaks
@@ -203,6 +59,24 @@ def test_deleting_an_updated_machine_runs_its_after_machine_hook_again(name, del
     lab.finished_safely()
     assert lab.kinds(name) == ["update", "deletion"]
     assert [call.values["successor"] for call in lab.called(AFTER, name)] == [name, "cp-4"]
+
+
+def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of_the_successor():
+    lab = in_place(timings=METAL)
+    lab.seconds_of[AFTER] = 10
+    lab.once(lambda: bool(lab.called(AFTER, "cp-1")), lambda: lab.after(5, lab.delete, "cp-1"))
+
+    def break_and_fix() -> None:
+        faults.not_ready(lab, "cp-4")
+        faults.annotate(lab, "cp-4", DELETE_MACHINE)
+        lab.after(30, lab.commit_again, "removal")
+
+    # cp-4 is Ready for two seconds during an API outage. It may hold data, but afterMachine is never due.
+    lab.once(lambda: lab.is_ready("cp-4"), lambda: faults.cut_management(lab, 60))
+    lab.on_ready("cp-4", break_and_fix, delay=2)
+    lab.run(4 * HOUR, **IN_PLACE, **PATIENT, **SOAKING)
+    assert "cp-4" in lab.removed
+    assert lab.called(BEFORE, "cp-4")
 
 
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])

@@ -1,0 +1,18 @@
+"""Fixtures for the tests of hooks in whole rollouts."""
+
+import pytest
+
+from guards.simulator import community
+from guards.simulator.updates import start_update
+from tests.support.hooks.counted import Departure
+
+
+@pytest.fixture
+def count_updates(monkeypatch):
+    """Report each in-place update to the oracle of a `Counted` cluster."""
+
+    def counted(lab, machine, template):
+        lab.departures.append(Departure(lab.seconds, machine.name, "update"))
+        start_update(lab, machine, template)
+
+    monkeypatch.setattr(community, "start_update", counted)
