@@ -5,10 +5,12 @@ from random import Random
 import pytest
 
 from guards.kube.errors import Unreachable
+from guards.simulator import community, faults
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.hooks.counted import BOTH, Counted, in_place
 from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
+from tests.support.simulator import permit_edits
 
 pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates")]
 SEEDS = [pytest.param(n, marks=() if n < 4 else pytest.mark.deep) for n in range(60)]
@@ -58,6 +60,60 @@ def test_after_machine_is_not_used_twice_if_the_pod_dies_after_storing_an_overri
     lab.run(900, **IN_PLACE, **PATIENT, **SOAKING)
     assert killed
     assert len(lab.called(AFTER, "cp-1")) == len(lab.kinds("cp-1")) == 2
+
+
+@pytest.mark.parametrize("second", ["update", "removal"])
+def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit_outdates_the_machine(second):
+    lab = in_place()
+    lab.once(lambda: bool(lab.departures), lambda: faults.cut_management(lab, 40))
+    lab.once(lambda: bool(lab.departures), lambda: lab.after(30, lab.commit_again, second))
+    lab.run(**IN_PLACE, **PATIENT)
+    lab.finished_safely()
+    assert lab.kinds("cp-1") == ["update", second]
+
+
+def test_round_of_a_closed_record_ends_although_a_new_record_owes_its_machine_hooks():
+    lab, events = Counted("cp", provider="talos-community", hooks={"": BOTH}, workers={"w": 1}), []
+
+    def update_the_successor() -> None:
+        lab.commit_again()
+        lab.override("cp-4")
+        community.start_update(lab, lab.machine("cp-4"), lab.control_plane.template)
+
+    def write(body, send):
+        records = permit_edits.status(lab).get("replacements") or {}
+        if body["kind"] == "Lease" and not events and lab.called(AFTER, "cp-4") and "cp-1" not in records:
+            events.append("deleted")
+            stored = send()
+            lab.delete("cp-4")
+            return stored
+        if body["kind"] == "Lease" and events == ["deleted"] and records.get("cp-4", {}).get("pending"):
+            events.append("killed")
+            raise Killed
+        return send()
+
+    lab.on_ready("cp-4", update_the_successor, delay=1)
+    lab.around_write = write
+    lab.run(2 * HOUR, **IN_PLACE, **PATIENT).succeeded()
+    assert (events, len(lab.called(AFTER, "cp-4"))) == (["deleted", "killed"], 2)
+
+
+def test_override_that_is_used_during_an_outage_keeps_prepared():
+    lab, held = Counted("cp", provider="talos-community", hooks={"": BOTH}, workers={"w": 1}), []
+    lab.check(lambda: not held)
+    lab.during(BEFORE, held.append, "by a check")
+    lab.seconds_of[BEFORE] = 20
+
+    def override_unseen() -> None:
+        lab.override("cp-1")
+        lab.poke(lab.control_plane)
+        faults.cut_management(lab, 20)
+        lab.after(40, held.clear)
+
+    lab.following(BEFORE, lab.after, 60, override_unseen)
+    lab.run(**IN_PLACE, **PATIENT)
+    (before,), (after,) = lab.called(BEFORE, "cp-1"), lab.called(AFTER, "cp-1")
+    assert after.values["prepared"] == lab.result_of(before)
 
 
 @pytest.mark.parametrize("machine", ["w-1", "cp-1"], ids=["removal", "update"])

@@ -47,7 +47,10 @@ def test_after_machine_hook_waits_until_the_node_has_settled_after_an_in_place_u
         pytest.param("w-1", updated(5), None, [], id="condition appears"),
         pytest.param("w-1@20250101T000000", updated(5), None, [], id="condition is restamped"),
         pytest.param(None, updated(5), None, [], id="condition appears, and the roster is lost"),
-        pytest.param("w-1", updated(5, outdated=("version",)), W_1, [], id="appears while a permit is unused"),
+        pytest.param(
+            "w-1", updated(5, outdated=("version",), ready_since=ago(900)), W_1, [], id="appears, permit unused"
+        ),
+        pytest.param("w-1", updated(5, outdated=("config",)), W_1, ["w-1"], id="outdated again at the same version"),
         pytest.param("w-1", updated(5, ready_since=ago(900)), W_1, [], id="appears while a scale-down is permitted"),
         pytest.param("w-1@updating", updated(5), None, [], id="a person closed the record during the update"),
         pytest.param("w-1", updated(5, updating="running"), None, ["w-1"], id="seen"),
