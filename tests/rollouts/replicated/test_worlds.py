@@ -95,6 +95,13 @@ def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: s
     assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
 
 
+@pytest.mark.thorough
+def test_repair_does_not_skip_a_check_that_passed_only_because_it_lagged_behind_the_last_wipe() -> None:
+    scenario, disturbance = RARE["dead machine during a rebuild"]
+    world = assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=2),)))
+    assert any("did not pass for stableFor" in run.log for run in world.cluster.runs)
+
+
 @pytest.mark.deep
 def test_operator_is_reminded_daily_of_a_health_check_that_never_passes() -> None:
     broken = Disturbance("broken-source", "start", 1, 0)

@@ -36,6 +36,7 @@ from tests.support.gate.builders import (
     make_poll,
     passing,
     ready,
+    succeeded,
 )
 
 SKIPPABLE = check(skip_for_repair=True)
@@ -124,6 +125,16 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
     broken = failed("w-1", 900)
     poll = make_poll(broken, *others, memory={"passed": {"ceph": (ago(2000), ago(900))}})
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
+
+
+@pytest.mark.parametrize(
+    ("gone", "reasons"),
+    [(960, []), (959, ["the check did not pass for stableFor after the predecessor of w-1 was gone"])],
+)
+def test_broken_successor_may_skip_a_check_only_if_it_still_passed_stable_for_after_the_wipe(gone, reasons) -> None:
+    broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(gone))
+    poll = make_poll(broken, W_2, W_3, records=[record], memory={"passed": {"ceph": (ago(2000), ago(900))}})
+    assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
 
 
 def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
