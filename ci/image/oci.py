@@ -121,7 +121,7 @@ def manifest(architecture: str, layers: Sequence[Layer], config: dict[str, Any])
 def save(archive: Path, reference: str, entry: dict[str, Any], blobs: Iterable[bytes], layers: Iterable[Layer]) -> None:
     """Write the OCI archive atomically."""
     names = {"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": reference}
-    draft = archive.with_suffix(".draft")
+    draft = archive.with_suffix(f".{os.getpid()}.draft")  # parallel tests can build the same image
     with tarfile.open(draft, "w") as tar:
         put(tar, "oci-layout", io.BytesIO(b'{"imageLayoutVersion":"1.0.0"}'))
         put(tar, "index.json", io.BytesIO(encoded(schemaVersion=2, manifests=[entry | {"annotations": names}])))
