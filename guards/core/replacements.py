@@ -101,6 +101,10 @@ class Replacement:
             f"{hooks}any soak time and checks of {self.successor or f'the successor of {self.departed or self.name}'}"
         )
 
+    def owes_hooks(self, machine: str) -> bool:
+        """Return whether this machine's `afterMachine` hooks have yet to succeed."""
+        return any(each.machine == machine for each in self.pending)
+
     def patch_without(self, machine: str) -> list[dict[str, str | None]]:
         """Return the JSON patch for the RolloutPermit that drops this machine's pending hooks, and no others.
 
