@@ -56,7 +56,7 @@ def cached(name: str, make: Callable[[], Iterable[Object]]) -> list[Object]:
     path = CACHE / "manifests" / f"{name}.json"
     if not path.exists():
         path.parent.mkdir(parents=True, exist_ok=True)
-        draft = path.with_suffix(".draft")
+        draft = path.with_suffix(f".{os.getpid()}.draft")
         draft.write_text(json.dumps(list(make())))
         draft.rename(path)
     ca = subprocess.run(["base64", "-w0", PKI / "ca.crt"], capture_output=True, text=True, check=True).stdout
