@@ -72,6 +72,15 @@ def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit
     assert lab.kinds("cp-1") == ["update", second]
 
 
+def test_update_during_an_outage_gets_its_after_machine_if_its_permit_closed_the_previous_record():
+    lab = in_place({AFTER: ["purge"]})
+    lab.on_grant(lab.commit_again, delay=30)
+    lab.once(lambda: len(lab.given) > 1, lambda: faults.cut_management(lab, 60))
+    lab.run(**IN_PLACE, **PATIENT)
+    lab.finished_safely()
+    assert lab.kinds("cp-1") == ["update", "update"]
+
+
 def test_round_of_a_closed_record_ends_although_a_new_record_owes_its_machine_hooks():
     lab, events = Counted("cp", provider="talos-community", hooks={"": BOTH}, workers={"w": 1}), []
 
