@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from guards.core import readings
 from guards.core.gate.conditions.checks import (
     ROUTINE,
     check_wait,
@@ -135,6 +136,17 @@ def test_broken_successor_may_skip_a_check_only_if_it_still_passed_stable_for_af
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(gone))
     poll = make_poll(broken, W_2, W_3, records=[record], memory={"passed": {"ceph": (ago(2000), ago(900))}})
     assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
+
+
+def test_slow_evaluation_that_began_before_stable_for_had_ended_does_not_let_a_broken_successor_skip() -> None:
+    due = ago(960) + timedelta(seconds=SKIPPABLE.stable_seconds) - AHEAD
+    slow = Reading(due - timedelta(seconds=9), "1")
+    earlier = replace(passing(2000), started_at=slow.started_at - readings.INTERVAL)
+    reading = readings.after(earlier, slow, True, due, AHEAD)
+    broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(960))
+    poll = make_poll(broken, W_2, W_3, records=[record], checks={SKIPPABLE: replace(FAILING, passed=reading.passed)})
+    reasons = why_not_skipped(replace(poll, memory=note_passes(poll)), SKIPPABLE, broken)
+    assert list(reasons) == ["the check did not pass for stableFor after the predecessor of w-1 was gone"]
 
 
 def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
