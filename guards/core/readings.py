@@ -34,7 +34,8 @@ class Reading:
     passed: tuple[datetime, datetime] | None = None
     """The start and end of the latest period in which the health check passed without interruption.
 
-    It is kept after the check fails.
+    It is kept after the check fails. It ends when the last passing evaluation began, because its result may be that
+    old. After a single evaluation, the end therefore precedes the start.
     """
 
     def is_fresh(self, now: datetime) -> bool:
@@ -52,4 +53,4 @@ def after(before: Reading | None, new: Reading, passed: bool, now: datetime, ser
     since = now
     if before and before.passing_since and before.is_fresh(now):
         since, server_ahead = before.passing_since, before.server_ahead
-    return replace(new, passing_since=since, server_ahead=server_ahead, passed=(since, now))
+    return replace(new, passing_since=since, server_ahead=server_ahead, passed=(since, new.started_at))
