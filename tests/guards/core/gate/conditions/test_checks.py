@@ -130,7 +130,7 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
 
 @pytest.mark.parametrize(
     ("gone", "reasons"),
-    [(960, []), (959, ["the check did not pass for stableFor after the predecessor of w-1 was gone"])],
+    [(960, []), (959, ["the check did not pass for stableFor after the wipe or update that led to w-1"])],
 )
 def test_broken_successor_may_skip_a_check_only_if_it_still_passed_stable_for_after_the_wipe(gone, reasons) -> None:
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(gone))
@@ -146,7 +146,7 @@ def test_slow_evaluation_that_began_before_stable_for_had_ended_does_not_let_a_b
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(960))
     poll = make_poll(broken, W_2, W_3, records=[record], checks={SKIPPABLE: replace(FAILING, passed=reading.passed)})
     reasons = why_not_skipped(replace(poll, memory=note_passes(poll)), SKIPPABLE, broken)
-    assert list(reasons) == ["the check did not pass for stableFor after the predecessor of w-1 was gone"]
+    assert list(reasons) == ["the check did not pass for stableFor after the wipe or update that led to w-1"]
 
 
 def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
