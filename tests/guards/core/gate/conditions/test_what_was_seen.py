@@ -50,6 +50,13 @@ def test_after_machine_hook_waits_until_the_node_has_settled_after_an_in_place_u
         pytest.param(
             "w-1", updated(5, outdated=("version",), ready_since=ago(900)), W_1, [], id="appears, permit unused"
         ),
+        pytest.param(
+            "w-1",
+            updated(5, outdated=("version",), ready=Ready.FALSE, ready_since=ago(900)),
+            W_1,
+            ["w-1"],
+            id="permitted and never Ready, so an update would leave no other trace",
+        ),
         pytest.param("w-1", updated(5, outdated=("config",)), W_1, ["w-1"], id="outdated again at the same version"),
         pytest.param("w-1", updated(5, ready_since=ago(900)), W_1, [], id="appears while a scale-down is permitted"),
         pytest.param("w-1@updating", updated(5), None, [], id="a person closed the record during the update"),
