@@ -68,8 +68,10 @@ def run_hook(
         raise SiteError(f"there is no {phase} hook {name}; the hooks: {', '.join(map(' '.join, known)) or 'none'}")
     settable = [*(each for each in hook.values if not is_always_empty(each, Phase(phase))), *hook.with_]
     for key, value in given.items():
-        if key not in settable or not isinstance(value, str):
-            raise SiteError(f"{phase} hook {name} never gets {key}={value!r}; it gets text for {', '.join(settable)}")
+        if key not in settable:
+            raise SiteError(f"{phase} hook {name} never gets {key}; it gets {', '.join(settable)}")
+        if not isinstance(value, str):
+            raise SiteError(f"{phase} hook {name} gets only strings; pass {key} as {str(value)!r}")
     constants = {key: given.pop(key, text) for key, text in hook.with_.items()}
     script = template_of(site, Phase(phase), hook.model_copy(update={"with_": constants})).get("script", {})
     variables = {each["name"]: each["value"] for each in script.get("env", []) if "value" in each}

@@ -34,7 +34,7 @@ your own cluster:
 
 NOT_SIMULATED = (
     "Checks, preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
-    "even if you have configured them."
+    "even if you have configured them. Hooks do not run."
 )
 STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
 
@@ -126,7 +126,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         return _list(output)
     if scenario is not None and of_own:
         instead = f"use --fault {scenario}" if scenario in _faults() else f"omit {scenario}"
-        raise Problem(Exit.USAGE, f"{scenario} is for the example cluster. Next: {instead}")
+        raise Problem(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
     checked({"clusterName": "any"} | given)
     modes = [
         {} if mode is None else {"enforce": str(mode).lower()} for mode in ((False, True) if compare else (enforce,))

@@ -74,7 +74,7 @@ def test_hook_gets_its_own_variables_but_not_the_callers_kubeconfig(
         ("notify", {}, "not a @script function"),
         ("mine", {"successor": "a"}, "never gets successor"),
         ("mine", {"dry_run": "true"}, "never gets dry_run"),
-        ("mine", {"node": 1}, "never gets node=1"),
+        ("mine", {"node": 1}, "only strings; pass node as '1'"),
     ],
 )
 def test_call_that_no_run_would_make_is_rejected(name: str, values: Any, error: str, tmp_path: Path) -> None:
