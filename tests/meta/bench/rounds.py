@@ -84,6 +84,7 @@ def room(what: str, workflow: Object) -> Row:
 
 def rollouts(plain: Lab, hooked: Lab, ungated: Lab) -> Iterator[Row]:
     for lab in (plain, hooked):
+        lab.nudges = False
         lab.commit(1, WEB)
     first, second = plain.submit("workers"), hooked.submit("workers")
     ungated.commit(1, WEB)
