@@ -16,7 +16,7 @@ from guards.flags import BadInput, Command, read_command
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
-from guards.kube.argo.progress import NODE_ID, count_as_one
+from guards.kube.argo.progress import NODE_ID, UNTIL_READ, count_as_one
 from guards.kube.errors import NotConfigured
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters, VerdictParameters
@@ -45,7 +45,7 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
         client = _client(command, stop)
         try:
             code = _step(command, client, journal, stop)
-            _end_progress(command, code, client, journal)
+            _end_progress(command, code, client, journal, stop)
             return code
         finally:
             client.close()
@@ -105,11 +105,13 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
     return int(run_step(command.verb, environment, parameters).exit)
 
 
-def _end_progress(command: Command, code: int, client: Client, journal: Journal) -> None:
+def _end_progress(command: Command, code: int, client: Client, journal: Journal, stop: threading.Event) -> None:
     """Withdraw the pod's estimate of the work to come, unless its failure ends the run, which then keeps it."""
     goes_on = code == Exit.DONE or (command.verb == ROUND and code == Exit.REFUSED)
     if goes_on and command.verb in ("preflight", VERDICT, *SCOPES, WAIT, ROUND) and NODE_ID in os.environ:
         journal.progress(1, 1)
+        if command.verb in (*SCOPES, WAIT):  # only these have written an estimate to the progress file
+            stop.wait(UNTIL_READ)
         count_as_one(client, command.parameters.workflow_namespace, os.environ[NODE_ID])
 
 

@@ -13,6 +13,11 @@ from guards.kube.ports import ManagementCluster
 NODE_ID = "ARGO_NODE_ID"
 """The environment variable with the ID of this pod's Argo node, which also names its WorkflowTaskResult."""
 TRIES = 3
+UNTIL_READ = 4
+"""Seconds after which Argo's sidecar has read the progress file, which it does every 3 s.
+
+Until then it holds the previous estimate, and its next report would overwrite the result of `count_as_one`.
+"""
 
 
 def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
