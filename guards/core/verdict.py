@@ -7,7 +7,9 @@ from enum import StrEnum
 
 from guards.exits import Exit
 from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
+from guards.shared.remedies import Remedy
 from guards.shared.rules import RuleId
+from guards.shared.sentences import advised
 from guards.shared.text import cut, printable
 
 
@@ -40,9 +42,12 @@ class Finding:
     """The object that the finding concerns, as `Kind name`. Empty if the text names it."""
     field: tuple[str, ...] = ()
     """The path of the invalid field, relative to the pool's strategy. Empty if the finding concerns no such field."""
+    remedies: tuple[Remedy, ...] = ()
+    """What an operator can do about it. `text` is only the cause."""
 
     def __str__(self) -> str:
-        return f"{self.subject}: {self.text} [{self.rule}]" if self.subject else f"{self.text} [{self.rule}]"
+        text = advised(self.text, self.remedies)
+        return f"{self.subject}: {text} [{self.rule}]" if self.subject else f"{text} [{self.rule}]"
 
 
 @dataclass(frozen=True, slots=True)
