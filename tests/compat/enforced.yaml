@@ -7,12 +7,14 @@ approval: {afterFirstMachine: true, beforeWorkers: true}
 windows: ["sat,sun 22:00 6h Europe/Berlin"]
 maxConcurrentClusters: 2
 backstop: true
-protect: true
+protect: strict
+tryHooks: true
 syncPeriod: 1m
 preconditions:
   references: true
   hosts: true
   images: true
+  localVolumes: true
   talosctl: {tag: v1.13.9}
   disruptionBudgets: {secret: capi-rollout-kubeconfigs}
   waive: [host-power/server-3]
@@ -25,6 +27,9 @@ hooks:
     - {name: purge, with: {grace: 5m}, container: {image: "registry.example.org/purge:1", command: [purge]}}
   afterRollout:
     - {name: tidy, container: {image: "registry.example.org/tidy:1", command: [tidy]}}
+storage:
+  - {kind: rook, disks: wiped}
+  - {kind: longhorn, disks: kept}
 checks:
   - name: ceph
     stableFor: 3m
@@ -42,6 +47,7 @@ defaults:
 clusters:
   - name: homelab
     overlay: homelab
+    storage: [{kind: cloudnativepg, disks: wiped, namespace: db, grace: 2m}]
     checks:
       - name: freeze
         objects:

@@ -1,20 +1,33 @@
-"""Run the real steps against the simulator, and save the Lease, the RolloutPermit and the Workflow as stored."""
+"""Run the real steps against the simulator, and save the Lease, the RolloutPermit and the Workflow as stored.
+
+Also save the receipts that the storage steps leave in a replacement record.
+"""
 
 import json
 from contextlib import redirect_stdout
 from functools import partial
 from io import StringIO
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 
 from guards.core.permits import MACHINE_SET, Permit
 from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.permits import read_gate
 from guards.shared.naming import lease_name, permit_name
+from guards.simulator import LAB, Simulation
+from guards.simulator.simulation import RUN_NAMESPACE
+from guards.storage.receipt import VERSION, Receipt
+from guards.storage.steps import Call, system_of
+from tests.guards.storage.longhorn.world import World as Longhorn
+from tests.guards.storage.rook.scripted import Scripted
 from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.rollouts.checked import Checked
 from tests.support.rollouts.harness import Cluster
-from tests.support.simulator import permit_edits
+from tests.support.simulator import extra_faults, permit_edits
+from tests.support.status.ended import ended, finish
+from tests.support.status.world import RUN, Person
+from tests.support.storage.cloudnativepg import World as Databases
 from workflows.gate.record import Author, opened
 from workflows.site import Site
 
@@ -93,16 +106,56 @@ def hook_failed() -> Cluster:
     return cluster
 
 
+def over_budget() -> Simulation:
+    """Simulate a finished run in watch mode that failed because a second worker died, and printed the brake."""
+    with TemporaryDirectory() as outputs:
+        return ended("second-failure", Path(outputs))
+
+
+def deadlocked() -> Simulation:
+    """Simulate a finished run in enforce mode whose first new worker failed, and that printed the ways out."""
+    cluster = Person(enforce=True, timings=LAB, control_plane="cp", workers={"w": 3})
+    cluster.change("w", config="w-2")
+    cluster.advance(3)
+    cluster.once(
+        lambda: (new := cluster.machine("w-4")) and new.ready(),
+        lambda: cluster.engine.after(3, partial(extra_faults.pressure, cluster, "w-4")),
+    )
+    with TemporaryDirectory() as outputs:
+        return finish(cluster, Path(outputs), enforce="true", workersTimeout="5m", canary=SOAK)
+
+
+def storage_calls() -> dict[str, Call]:
+    """Return a call of the step before a machine for each storage system, on a Node that holds data."""
+    longhorn = Longhorn()
+    longhorn.volume("data", "w1", "w2")
+    calls = Scripted().call(), longhorn.call(), Databases().cluster("w1", "w2", "w3").call("w2")
+    return {call.entry.kind: call for call in calls}
+
+
+def _receipt(call: Call) -> str:
+    owner = call.entry.name, "default/homelab", "w-1", call.values["node"]
+    return Receipt(VERSION, *owner, "uid", "boot", system_of(call.entry).record(call)).text()
+
+
+def _objects(cluster: Simulation) -> dict[str, object]:
+    names = {
+        LEASE: ("default", lease_name("homelab")),
+        ROLLOUT_PERMIT: ("default", permit_name("homelab")),
+        WORKFLOW: (RUN_NAMESPACE, cluster.runs[-1].name if isinstance(cluster, Cluster) else RUN),
+    }
+    return {kind.name: cluster.get(kind, *at) for kind, at in names.items() if cluster.find(kind.name, at[1])}
+
+
 def record(config: Path, folder: Path) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     site = Site.load(config)
-    documents = {"parameters": site.own_parameters(site.clusters[0])}
-    for scenario in (held, revoked, suspended, permitted, hook_pending, hook_failed):
+    documents = {
+        "parameters": site.own_parameters(site.clusters[0]),
+        "receipts": {kind: _receipt(call) for kind, call in storage_calls().items()},
+    }
+    for scenario in (held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked):
         with redirect_stdout(StringIO()):
-            cluster = scenario()
-        documents[scenario.__name__] = {
-            kind.name: cluster.get(kind, "default", name("homelab"))
-            for kind, name in ((LEASE, lease_name), (ROLLOUT_PERMIT, permit_name))
-        } | {WORKFLOW.name: cluster.get(WORKFLOW, "argo", cluster.runs[-1].name)}
+            documents[scenario.__name__] = _objects(scenario())
     for name, document in documents.items():
         (folder / f"{name}.json").write_text(json.dumps(document, indent=2) + "\n")

@@ -1,4 +1,4 @@
-"""Tests that this version reads all mid-rollout state that releases de0afab and 2a84f003 stored.
+"""Tests that this version reads all mid-rollout state that releases de0afab, 2a84f003 and a48d4e8e stored.
 
 `states.py` produced the stored files.
 """
@@ -12,20 +12,27 @@ from typing import Any
 
 import pytest
 
+from guards.core.history import Ended
 from guards.core.lease_state import LeaseState
 from guards.core.rounds import Round
 from guards.core.run_state import RunState
+from guards.kube.argo.history import history
 from guards.kube.lease.annotations import lease_state_of
 from guards.kube.lease.lock import Holder
 from guards.kube.permits import is_stored, parse_gate, permit_entry
 from guards.shared.canary import of_pool
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode
+from guards.shared.storage import parse_storage
+from guards.storage.receipt import read_receipt
+from guards.storage.steps import system_of
+from tests.compat.states import storage_calls
 from tests.support.status.ended import report
 from workflows.site import Site
 
 HERE = Path(__file__).parent
 STATES = ("held", "revoked", "suspended")
 LATER, WITH_RECORDS = "2a84f003", (*STATES, "permitted", "hook_pending", "hook_failed")
+WITH_EXPIRY = "a48d4e8e"
 CLUSTER = "3480c0a8-6748-0185-12ed-41124c530a14"
 CP, W = "221ca685-61d4-80b0-9d6b-9f1dafaa31a5", "a24b5351-3d6e-45d0-8aa7-222a388e12c5"
 CP_1 = "ddd8ff84-069c-611d-a65c-4abc33daa86a"
@@ -213,9 +220,10 @@ def test_rollout_permit_with_replacement_records_is_written_back_unchanged(name:
     assert {each.expires_at for each in (*gate.permits, *gate.overrides)} | {gate.current_sets_expire_at} == {None}
 
 
+@pytest.mark.parametrize("release", [LATER, WITH_EXPIRY])
 @pytest.mark.parametrize("name", WITH_RECORDS)
-def test_no_field_of_a_stored_round_has_been_renamed_or_removed(name: str) -> None:
-    progress = json.loads(stored(name, LATER)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
+def test_no_field_of_a_stored_round_has_been_renamed_or_removed(name: str, release: str) -> None:
+    progress = json.loads(stored(name, release)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
     keys = {key for each in progress["memory"].get("rounds", ()) for key in each}
     assert keys - {field.name for field in fields(Round)} == set()
     assert progress["memory"].keys() - {field.name for field in fields(RunState)} == set()
@@ -283,3 +291,72 @@ def test_report_reads_a_finished_workflow_with_rounds_and_hooks() -> None:
         ("workers", 1),
     ]
     assert (found.run.exit, "afterMachine hook purge failed" in found.run.reason) == (3, True)
+
+
+@pytest.mark.parametrize("name", [*WITH_RECORDS, "deadlocked"])
+def test_rollout_permit_with_expiry_times_is_written_back_unchanged(name: str) -> None:
+    assert is_stored(parse_gate(stored(name, WITH_EXPIRY)["RolloutPermit"]))
+
+
+def test_unused_permit_and_its_current_sets_keep_their_expiry() -> None:
+    gate = parse_gate(stored("permitted", WITH_EXPIRY)["RolloutPermit"])
+    assert [values(each, "name floor expires_at") for each in gate.permits] == [("w-f3a78", 2, at("00:32:27"))]
+    assert values(gate, "current_sets current_sets_expire_at") == ({"w": "w-4efbc"}, at("00:32:27"))
+
+
+def test_storage_parameter_keeps_its_entries() -> None:
+    entries = parse_storage(stored("parameters", WITH_EXPIRY)["storage"])
+    assert [values(each, "name disks namespace grace_seconds") for each in entries] == [
+        ("storage-rook", "wiped", "rook-ceph", 300),
+        ("storage-longhorn", "kept", "longhorn-system", 300),
+        ("storage-cloudnativepg-db", "wiped", "db", 120),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("kind", "copies"), [("rook", "uuid-0"), ("longhorn", "/var/lib/longhorn/"), ("cloudnativepg", "db/pg-2")]
+)
+def test_storage_receipt_still_identifies_the_copies_on_its_machine(kind: str, copies: str) -> None:
+    call, prepared = storage_calls()[kind], stored("receipts", WITH_EXPIRY)[kind]
+    given = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "prepared": prepared, **call.values}
+    receipt = read_receipt(call.entry, given)
+    assert values(receipt, "node_uid boot_id") == ("uid", "boot")
+    assert copies in system_of(call.entry).describe(receipt.record)
+
+
+BRAKE = tuple(
+    f"kubectl -n default annotate {target} cluster.x-k8s.io/paused=true --field-manager=flux-client-side-apply"
+    for target in (
+        "machinedeployment homelab-workers",
+        "machineset -l cluster.x-k8s.io/deployment-name=homelab-workers",
+    )
+)
+FAILURES = pytest.mark.parametrize(
+    ("name", "code", "words", "commands"),
+    [
+        ("over_budget", 3, "2 machines are not Ready (homelab-workers-3, homelab-workers-4)", BRAKE),
+        ("deadlocked", 4, "next: repair w-4: kubectl -n default describe machine w-4", ()),
+    ],
+)
+"""Failed runs whose advice is stored as text: the exit code, a part of that text, and the commands that pause."""
+
+
+@FAILURES
+def test_failed_runs_result_in_the_lease_keeps_its_advice(
+    name: str, code: int, words: str, commands: tuple[str, ...]
+) -> None:
+    outcome = ledger(name, WITH_EXPIRY).outcome
+    assert values(outcome, "workflow exit commands") == ("capi-homelab-x7k2p", code, commands)
+    assert words in outcome.sentence
+
+
+@FAILURES
+def test_failed_workflow_keeps_its_advice_in_its_events_and_its_report(
+    name: str, code: int, words: str, commands: tuple[str, ...]
+) -> None:
+    workflow = stored(name, WITH_EXPIRY)["Workflow"]
+    end = next(each for each in history(workflow).events if isinstance(each, Ended) and each.exit)
+    run = report(workflow).run
+    assert values(end, "exit commands") == values(run, "exit commands") == (code, commands)
+    assert words in end.message
+    assert words in run.reason
