@@ -14,6 +14,7 @@ PRE_TERMINATE_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io"
 """Prefix of annotations that block a deletion after the drain until their owner removes them."""
 MIN_READY = "WaitingForMinReadySeconds"
 HELD = "WaitingForPreTerminateHook"
+WIPING = "WaitingForInfrastructureDeletion"
 
 DELETION_OVERDUE = timedelta(minutes=15)
 """Time after which the Ready condition's message reports a deletion as slow."""
@@ -62,6 +63,8 @@ def _deleting(machine: MachineRecord) -> Verdict:
         return "True", "DrainingNode", f"Drain not completed yet (Node {node})"
     if machine.deleting == HELD:
         return "True", HELD, f"Waiting for pre-terminate hooks to succeed (hooks: {','.join(hooks(machine))})"
+    if machine.deleting == WIPING:
+        return "True", WIPING, f"Waiting for {machine.infrastructure.kind} to be deleted"
     return "True", machine.deleting, ""
 
 

@@ -1,9 +1,10 @@
 """Simulated Machine deletion: deleted, drained, wiped, removed. Each stage schedules the next."""
 
-from guards.simulator.conditions import DELETION_OVERDUE, HELD, hooks
+from guards.simulator.conditions import DELETION_OVERDUE, HELD, WIPING, hooks
 from guards.simulator.lifecycle import RETRY, observe
 from guards.simulator.records import MachineRecord
 from guards.simulator.state import State
+from guards.simulator.timing import NEVER
 
 
 def delete(world: State, machine: MachineRecord) -> None:
@@ -24,6 +25,17 @@ def remove_node(world: State, machine: MachineRecord) -> None:
     """
     if machine.node is not None:
         machine.node.removed = True
+
+
+def remove_finalizer(world: State, machine: MachineRecord) -> None:
+    """Remove the finalizer of the Machine's infrastructure object, as an operator would.
+
+    The deletion continues without a wipe, and the server does not return to its pool. If the object is not being
+    deleted, its provider restores the finalizer and nothing changes.
+    """
+    if machine.deleting == WIPING:
+        machine.server = ""
+        _infrastructure_gone(world, machine)
 
 
 def _deletion_noticed(world: State, machine: MachineRecord) -> None:
@@ -49,7 +61,9 @@ def _drained(world: State, machine: MachineRecord) -> None:
         observe(world, machine)
         world.engine.after(RETRY, lambda: _drained(world, machine))
         return
-    machine.deleting = "WaitingForInfrastructureDeletion"
+    machine.deleting, machine.infrastructure.deleted = WIPING, world.wall()
+    machine.infrastructure.generation += 1
+    world.touch(machine.infrastructure)
     machine.booted_at = None
     if machine.node is not None:
         machine.node.off = True
@@ -58,6 +72,11 @@ def _drained(world: State, machine: MachineRecord) -> None:
 
 
 def _wiped(world: State, machine: MachineRecord) -> None:
+    if machine.deleting == WIPING and machine.plan.shutdown != NEVER:
+        _infrastructure_gone(world, machine)
+
+
+def _infrastructure_gone(world: State, machine: MachineRecord) -> None:
     machine.infrastructure_gone, machine.deleting = True, "DeletingNode"
     world.remove(machine.infrastructure)
     world.remove(machine.config)

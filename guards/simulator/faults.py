@@ -3,12 +3,12 @@
 from typing import TYPE_CHECKING
 
 from guards.core.evidence import NoAnswer
-from guards.simulator import lifecycle
+from guards.simulator import deletion, lifecycle
 from guards.simulator.conditions import PRE_TERMINATE_HOOK
-from guards.simulator.deletion import delete as delete_machine
 from guards.simulator.records import Condition, MachineRecord, Node, RebootFault
 from guards.simulator.state import PAUSED
 from guards.simulator.stored import Stored
+from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 if TYPE_CHECKING:
@@ -96,7 +96,20 @@ def restore_workload(world: World) -> None:
 
 def delete(world: World, name: str) -> None:
     """Delete a Machine, as an operator would."""
-    delete_machine(world, named(world, name))
+    deletion.delete(world, named(world, name))
+
+
+def stuck_deletion(world: World, name: str) -> None:
+    """Make the machine's host die in its wipe, so that its infrastructure object keeps its finalizer.
+
+    This does not start the deletion. The machine need not exist yet, and its wipe may have begun.
+    """
+    world.plan(name, shutdown=NEVER)
+
+
+def remove_finalizer(world: World, name: str) -> None:
+    """Remove the finalizer of the named Machine's infrastructure object, which ends a stuck deletion."""
+    deletion.remove_finalizer(world, named(world, name))
 
 
 def hook(world: World, name: str) -> None:

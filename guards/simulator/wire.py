@@ -12,7 +12,11 @@ CONTROL_PLANE_API = "controlplane.cluster.x-k8s.io/v1alpha3"
 BOOTSTRAP_GROUP, BOOTSTRAP_VERSION = "bootstrap.cluster.x-k8s.io", "v1alpha3"
 INFRASTRUCTURE_GROUP, INFRASTRUCTURE_VERSION = "infrastructure.cluster.x-k8s.io", "v1alpha3"
 
-FINALIZERS = {"Machine": "machine.cluster.x-k8s.io", "MachineSet": "cluster.x-k8s.io/machineset"}
+FINALIZERS = {
+    "Machine": "machine.cluster.x-k8s.io",
+    "MachineSet": "cluster.x-k8s.io/machineset",
+    "MetalMachine": f"metalmachine.{INFRASTRUCTURE_GROUP}",
+}
 
 
 def instant(value: datetime) -> str:

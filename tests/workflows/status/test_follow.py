@@ -80,7 +80,7 @@ def test_every_machine_change_is_printed_once() -> None:
     assert of_the_first == [
         "homelab-cp-1  to be replaced",
         "homelab-cp-1  deleting",
-        "homelab-cp-1  deleting: WaitingForInfrastructureDeletion",
+        "homelab-cp-1  deleting: WaitingForInfrastructureDeletion: Waiting for MetalMachine to be deleted",
         "homelab-cp-1  deleting: DeletingNode",
         "homelab-cp-1  gone",
     ]
