@@ -7,7 +7,7 @@ from pathlib import Path
 
 from guards.shared.naming import policy_name
 from workflows.exporter.changes import Change
-from workflows.manifests.admission import crd, deletion, protection
+from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
 from workflows.yamls.hints import did_you_mean
@@ -16,6 +16,7 @@ _UNBOUND = {
     policy_name(""): "A cluster leaves enforce mode. Once its binding is deleted, all its held pools roll out at once.",
     protection.policy_name(""): "The pools of a cluster are no longer protected.",
     deletion.name(""): "A Cluster is no longer protected from deletion.",
+    namespaces.name(""): "A Namespace is no longer protected from deletion.",
 }
 """The warning to print when an export removes an admission policy binding, keyed by the prefix of
 the binding's name.

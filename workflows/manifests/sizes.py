@@ -71,7 +71,7 @@ def excess(found: Manifest) -> str:
     if found["kind"] in ("Sensor", "EventSource") and actual > ENVIRONMENT:
         return f"has {actual:,} bytes; its pod cannot start with more than {ENVIRONMENT:,}"
     if found["kind"] == "ValidatingAdmissionPolicy":
-        longest = max(len(each["expression"]) for each in found["spec"]["variables"])
+        longest = max((len(each["expression"]) for each in found["spec"].get("variables", ())), default=0)
         if longest > EXPRESSION:
             return f"has an expression of {longest:,} characters; CEL accepts {EXPRESSION:,}"
     if found["kind"] == "ConfigMap" and (values := size(found["data"].get("siteValues"))) > SETTINGS:

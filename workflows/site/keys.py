@@ -35,8 +35,8 @@ class SiteKeys(Part):
     """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
     protect: Protect = False
     """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
-    unavailability budget. `strict` also rejects deleting a Cluster, and holds the scale-down of a pool with a soak, a
-    check, a hook per machine or `localVolumes` until a run permits it. See docs/gitops.md.
+    unavailability budget. `strict` also rejects deleting a Cluster or its Namespace, and holds the scale-down of a pool
+    with a soak, a check, a hook per machine or `localVolumes` until a run permits it. See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.

@@ -139,6 +139,6 @@ def test_cluster_with_protect_true_can_be_deleted(gate: Gate) -> None:
 def test_strict_policies_are_stored_unchanged_and_have_no_cel_type_warnings(gate: Gate) -> None:
     for each in (gate.policy, *gate.protection):
         assert gate.must("GET", path_of(each))["spec"] == each["spec"]
-    for each in gate.protection[:3]:
+    for each in gate.protection[:4]:
         status = wait_for("type checking", lambda each=each: gate.must("GET", path_of(each))["status"])
         assert status["typeChecking"] == {}

@@ -20,7 +20,7 @@ from tests.support.plan.removals import commit, without
 from tests.support.simulator import strict
 from tests.support.verify.trees import CLUSTER
 from tests.workflows.cli.test_protect import account, site
-from workflows.manifests.admission import deletion
+from workflows.manifests.admission import deletion, namespaces
 from workflows.manifests.admission import health as hints
 from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, files
 from workflows.plan.document import of_files
@@ -81,12 +81,24 @@ def test_only_strict_clusters_are_protected_from_deletion(tmp_path: Path) -> Non
     assert "name in ['homelab'] " in policy["spec"]["matchConditions"][0]["expression"]
 
 
+@pytest.mark.parametrize(
+    ("namespace", "protect", "objects"), [("lab", "strict", 2), ("lab", True, 0), ("default", "strict", 0)]
+)
+def test_only_a_strict_clusters_namespace_that_can_be_deleted_gets_a_policy_and_a_binding(
+    tmp_path: Path, namespace: str, protect: object, objects: int
+) -> None:
+    exported = files(site(tmp_path, {"namespace": namespace}, enforce=True, protect=protect))[POLICY_FILE]
+    assert [each["metadata"]["name"] for each in exported].count(namespaces.name(namespace)) == objects
+
+
 @pytest.mark.thorough
-def test_export_names_the_leftover_binding_after_strict_is_turned_off(run: Run, folder: Path) -> None:
-    site(folder, **STRICT)
+def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run, folder: Path) -> None:
+    site(folder, {"namespace": "lab"}, **STRICT)
     assert run("export").exit_code == 0
-    site(folder, enforce=True, protect=True)
-    assert f"delete validatingadmissionpolicybinding {deletion.name('default')}\n" in run("export").output
+    site(folder, {"namespace": "lab"}, enforce=True, protect=True)
+    printed = run("export").output
+    for name in (deletion.name("lab"), namespaces.name("lab")):
+        assert f"delete validatingadmissionpolicybinding {name}\n" in printed
 
 
 @pytest.mark.parametrize("listed", [0, hints.LISTED])

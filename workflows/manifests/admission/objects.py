@@ -9,7 +9,7 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
-from workflows.manifests.admission import crd, deletion, policy, protection
+from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
 from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
 from workflows.site import Cluster, Site, strict
 
@@ -30,14 +30,14 @@ def files(site: Site) -> dict[str, list[Manifest]]:
     """Return the admission gate's manifests, keyed by file name. Empty if no cluster is in enforce mode."""
     if not site.enforced:
         return {}
-    namespaces = dict.fromkeys(cluster.namespace for cluster in site.enforced)
+    gated = dict.fromkeys(cluster.namespace for cluster in site.enforced)
     return {
         CRD_FILE: [definition()],
         PERMITS_FILE: [permit(site, cluster) for cluster in site.enforced],
         POLICY_FILE: [
-            *(_policy(site, namespace) for namespace in namespaces),
+            *(_policy(site, namespace) for namespace in gated),
             *map(_binding, site.enforced),
-            *(each for namespace in namespaces for each in protecting(site, namespace)),
+            *(each for namespace in gated for each in protecting(site, namespace)),
         ],
     }
 
@@ -90,6 +90,9 @@ def protecting(site: Site, namespace: str) -> list[Manifest]:
     if kept := [each.name for each in site.clusters_in(namespace) if site.is_strict(each)]:
         policies[deletion.name(namespace)] = deletion.spec(namespace, kept)
         bindings[deletion.name(namespace)] = deletion.binding_spec(namespace)
+    if kept and namespace not in namespaces.PERMANENT:
+        policies[namespaces.name(namespace)] = namespaces.spec(namespace)
+        bindings[namespaces.name(namespace)] = namespaces.binding_spec(namespace)
     return [
         *(manifest(_ADMISSION, _POLICY, _metadata(name, -4), spec=spec) for name, spec in policies.items()),
         *(manifest(_ADMISSION, _BINDING, _metadata(name, -3), spec=spec) for name, spec in bindings.items()),

@@ -17,7 +17,7 @@ from tests.system.cluster.gate.verdict import condition, is_available
 from tests.system.cluster.labs import without_surplus
 from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from workflows import export
-from workflows.manifests.admission import deletion
+from workflows.manifests.admission import deletion, namespaces
 from workflows.site import load
 
 RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
@@ -160,7 +160,7 @@ def _remove(management: Management, namespace: str) -> None:
     policy = f"capi-rollout-gate.{namespace}"
     gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
     protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
-    kept = deletion.name(namespace)
-    gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale, kept)]
-    gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale, kept)]
+    kept = deletion.name(namespace), namespaces.name(namespace)
+    gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale, *kept)]
+    gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale, *kept)]
     management.kubectl("delete", *gate, f"namespace/{namespace}", "--ignore-not-found", "--wait=false")
