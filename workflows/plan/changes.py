@@ -16,7 +16,7 @@ from workflows.plan.commit import Change
 from workflows.verify.objects import Object
 from workflows.verify.rules import changes, parallel, pools
 from workflows.verify.rules.class_changes import Seen
-from workflows.verify.rules.pairs import cluster_of_control_plane
+from workflows.verify.rules.pairs import cluster_name
 from workflows.verify.rules.references import Reference, references_of
 from workflows.verify.tree import Applied, Tree
 
@@ -56,8 +56,7 @@ def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
 
 def place_of(tree: Tree, applied: Applied) -> Place:
     applier, item = applied
-    named = item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
-    return Place(applier.realm, item.namespace or applier.namespace, named)
+    return Place(applier.realm, item.namespace or applier.namespace, cluster_name(tree, applied))
 
 
 def version_of(pool: Object) -> str:

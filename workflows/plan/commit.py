@@ -47,6 +47,8 @@ class Removal:
     """True if the commit also drops the pool's Cluster from the manifests."""
     topology: bool = False
     """True if the pool is defined in a Cluster's `spec.topology`, so that the live object has a generated name."""
+    torn_down: bool = False
+    """True if the pool goes with its Namespace or a CRD, or together with its protection. See `verify.rules.losses`."""
 
     @property
     def deleted(self) -> int | None:

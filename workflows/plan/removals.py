@@ -1,5 +1,5 @@
-"""Detection of the machines that a commit deletes without replacing them, by scaling a pool down or dropping it from
-the applied manifests.
+"""Detection of the machines that a commit deletes without replacing them, by scaling a pool down, dropping it from
+the applied manifests, or tearing its cluster down.
 """
 
 from collections.abc import Iterator
@@ -10,9 +10,11 @@ from guards.parameters import Scope
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Removal
 from workflows.plan.machines import is_control_plane_machine
+from workflows.verify.appliers.pruning import Fate
 from workflows.verify.objects import AUTOSCALER, Object
 from workflows.verify.rules import pruned, topology
 from workflows.verify.rules.changes import both
+from workflows.verify.rules.losses import teardowns
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
@@ -28,7 +30,9 @@ def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
     control plane first.
     """
     found: dict[Place, dict[tuple[str, str], Removal]] = {}
-    for place, removal in (*_scaled_down(after, before), *_dropped(after, before)):
+    clusters = _pools_by_cluster(before)
+    deleted = *_dropped(after, before, clusters), *_torn_down(after, before, clusters)
+    for place, removal in (*_scaled_down(after, before), *deleted):
         found.setdefault(place, {})[removal.kind, removal.name] = removal  # a later entry removes more machines
     return {place: sorted(each.values(), key=lambda one: (one.scope, one.name)) for place, each in found.items()}
 
@@ -48,7 +52,7 @@ def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
             yield place_of(after, (applier, item)), replace(removal, topology=item.is_a(CLUSTER))
 
 
-def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
+def _dropped(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
     """Yield each pool whose manifest the commits stop deploying, which may delete its machines.
 
     The pools of a Cluster that is no longer deployed come last. Deleting a Cluster deletes all its pools, even those
@@ -62,13 +66,26 @@ def _dropped(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
             why = f"{item} is no longer applied, and {by} does not prune it: its machines stay until it is deleted"
         else:
             why = f"{item} is no longer applied, and {by} prunes it: all its machines are deleted at once"
-        pools = _pools(item)
-        if item.is_a(CLUSTER) and not kept:
-            for other in before.judged:
-                if pruned.has_machines(other[1]) and place_of(before, other) == place:
-                    pools |= _pools(other[1])
+        pools = clusters[place] if item.is_a(CLUSTER) and not kept else _pools(item)
         for key, (scope, had) in pools.items():
             yield place, Removal(*key, scope, had, None if kept else 0, why, not kept, with_cluster=item.is_a(CLUSTER))
+
+
+def _torn_down(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
+    """Yield each pool that goes with its Namespace or one of its CRDs, or together with its protection."""
+    for each in (one for one in teardowns(after, before) if one.fate is Fate.DELETED):
+        why = f"{each.item} is no longer applied: all its machines are deleted at once if it is pruned"
+        for applier, item in (one for one in each.losses if pruned.has_machines(one[1])):
+            place = place_of(before, (applier, item))
+            for key, (scope, had) in (clusters[place] if item.is_a(CLUSTER) else _pools(item)).items():
+                yield place, Removal(*key, scope, had, 0, why, whole=True, torn_down=True)
+
+
+def _pools_by_cluster(tree: Tree) -> dict[Place, Pools]:
+    found: dict[Place, Pools] = {}
+    for each in (one for one in tree.judged if pruned.has_machines(one[1])):
+        found.setdefault(place_of(tree, each), {}).update(_pools(each[1]))
+    return found
 
 
 def _pools(item: Object) -> Pools:

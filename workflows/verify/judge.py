@@ -27,6 +27,7 @@ from workflows.verify.rules import (
     references,
     secrets,
     successors,
+    teardown,
     waves,
 )
 from workflows.verify.settings import excluded
@@ -71,7 +72,7 @@ OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.
 """The rules that check each file as it is written, whether or not an Argo CD Application or Flux Kustomization applies
 it.
 """
-OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned, successors.steps)
+OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned, teardown.teardown, successors.steps)
 NOBODY = "; nothing in this tree applies it"
 
 

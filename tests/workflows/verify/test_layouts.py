@@ -15,6 +15,8 @@ from workflows.verify.judge import NOBODY, judge
 
 OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image"}
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
+OF_A_REMOVAL = {"teardown"}
+"""A variant only changes lines. test_teardown.py covers this rule."""
 
 
 def twins() -> Iterator[ParameterSet]:
@@ -53,12 +55,12 @@ def test_unchanged_manifests_give_no_immutable_field_or_parallel_rollout_finding
     committed(LAYOUTS[name].written(tmp_path))
     (tmp_path / "notes.yaml").write_text("a: 1\n")
     rules = {each.rule for each in found(tmp_path, monkeypatch)}
-    assert not rules & {"immutable", "parallel-deployments"}
+    assert not rules & {"immutable", "parallel-deployments", "teardown"}
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_each_example_repository_has_a_broken_variant_for_every_verify_rule(name: str) -> None:
-    assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys() - OF_ANY_LAYOUT
+    assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys() - OF_ANY_LAYOUT - OF_A_REMOVAL
 
 
 EDIT = "${EDITOR:-vi} +"

@@ -16,6 +16,7 @@ from workflows.verify.appliers.argocd import application
 from workflows.verify.appliers.context import Context
 from workflows.verify.appliers.model import Applier, Elsewhere
 from workflows.verify.appliers.parameters import OPEN, Values, bounded, filled, values_of
+from workflows.verify.appliers.pruning import CASCADES
 from workflows.verify.findings import finding
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node, Place
@@ -116,6 +117,9 @@ def _without(template: Node, options: list[Options]) -> Node:
 def _application(item: Object, template: Node) -> Object:
     here = item.root.place
     metadata = {"name": Node(item.name, here), **template.entries("metadata")}
+    preserves = item.root.text("spec", "syncPolicy", "preserveResourcesOnDeletion") == "True"
+    if not (preserves or template.items("metadata", "finalizers")):
+        metadata["finalizers"] = Node([Node(CASCADES, here)], here)
     head = {"apiVersion": item.root.value["apiVersion"], "kind": Node("Application", here)}
     return Object(Node({**template.entries(), **head, "metadata": Node(metadata, here)}, here))
 

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
+from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
+from guards.shared.naming import permit_name
 from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, same_namespace
@@ -58,6 +59,14 @@ def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
     named = tree.around(applier, _control_plane_of).get(item.name, [])
     owners = (owner.name for _, owner in named if any(each.means(item) for each in references_of(owner)))
     return cluster_of(item) or next(owners, "")
+
+
+def cluster_name(tree: Tree, applied: Applied) -> str:
+    """Return the name of the cluster of a Cluster, a pool or a RolloutPermit. Empty if it is unknown."""
+    applier, item = applied
+    if item.is_a(ROLLOUT_PERMIT):
+        return item.name.removeprefix(permit_name(""))
+    return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(tree, applier, item)
 
 
 def _control_plane_of(item: Object) -> str:

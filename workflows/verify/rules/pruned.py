@@ -7,22 +7,12 @@ from collections.abc import Iterator
 
 from guards.kube.access import CLUSTER
 from workflows.verify.appliers.model import Applier
+from workflows.verify.appliers.pruning import PRUNES, Fate, fate
 from workflows.verify.findings import Finding, Level, warning
 from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules.changes import diff
 from workflows.verify.tree import Tree, name_of
 
-PRUNES = {
-    "Application": ("spec", "syncPolicy", "automated", "prune"),
-    "ApplicationSet": ("spec", "template", "spec", "syncPolicy", "automated", "prune"),
-    "Kustomization": ("spec", "prune"),
-}
-"""The field path of the prune setting in an Argo CD Application or ApplicationSet, or a Flux Kustomization."""
-KEPT = {
-    True: ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
-    False: ("argocd.argoproj.io/sync-options", "Prune=false"),
-}
-"""The annotation and value that exempt an object from pruning. The key is True for Flux and False for Argo CD."""
 DELETED = "and prunes: that deletes all its machines at once"
 OWNED = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
 
@@ -73,5 +63,4 @@ def deletes(by: Object, item: Object) -> bool:
 
 
 def _prunes(by: Object, item: Object) -> bool:
-    key, value = KEPT[by.kind == "Kustomization"]
-    return by.root.text(*PRUNES[by.kind]) == "True" and value not in item.root.text("metadata", "annotations", key)
+    return fate(item, by, by) is Fate.DELETED

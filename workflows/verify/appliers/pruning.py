@@ -1,0 +1,93 @@
+"""What Argo CD, Flux and Helm do with an object that they no longer apply."""
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+from workflows.verify.objects import Object
+
+CASCADES = "resources-finalizer.argocd.argoproj.io"
+"""The finalizer with which a deleted Application deletes its objects."""
+_AUTOMATED = "spec", "syncPolicy", "automated"
+_SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
+
+PRUNES = {"Application": (*_AUTOMATED, "prune"), "Kustomization": ("spec", "prune")}
+"""The field path of the prune setting, by the applier's kind. A HelmRelease has none, and always prunes."""
+
+
+class Fate(Enum):
+    KEPT = auto()
+    ON_REQUEST = auto()
+    """Argo CD deletes the object when a person syncs with pruning, or confirms the deletion."""
+    DELETED = auto()
+
+
+class Mark(NamedTuple):
+    """An annotation that keeps an object, whether it leaves git or its applier is deleted."""
+
+    key: str
+    value: str
+
+    def __str__(self) -> str:
+        return f"{self.key}: {self.value}"
+
+
+MARKS = {
+    "Application": Mark(_SYNC_OPTIONS, "Prune=false,Delete=false"),
+    "Kustomization": Mark("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+    "HelmRelease": Mark("helm.sh/resource-policy", "keep"),
+}
+"""The annotation that stops pruning, by the applier's kind."""
+
+
+def fate(item: Object, was: Object | None, now: Object | None) -> Fate:
+    """Return what happens to `item`, as it was last applied, once its applier no longer applies it.
+
+    `was` and `now` are the Application, Kustomization or HelmRelease before and after the change. If only `now` is
+    None, the applier is deleted. If both are, the applier is not in the repository and is assumed to prune.
+
+    A commit that turns pruning off is not trusted: the applier may see the new manifests before its own new spec.
+    """
+    if was is None:
+        marked = "Prune=false" in _options(item) or _is_kept_by_flux(item) or _is_kept_by_helm(item)
+        return Fate.KEPT if marked else Fate.DELETED
+    if was.kind == "Application":
+        return _by_argo_cd(item, was, now)
+    if was.kind == "HelmRelease":
+        return Fate.KEPT if _is_kept_by_helm(item) else Fate.DELETED
+    prunes = any(_prunes(each) for each in (was, now) if each)
+    collects = now is None and was.root.text("spec", "deletionPolicy") in ("Delete", "WaitForTermination")
+    if now is None and was.root.text("spec", "deletionPolicy") == "Orphan":
+        return Fate.KEPT
+    return Fate.DELETED if (prunes or collects) and not _is_kept_by_flux(item) else Fate.KEPT
+
+
+def _by_argo_cd(item: Object, was: Object, now: Object | None) -> Fate:
+    if now is None:
+        cascades = any(each.text().startswith(CASCADES) for each in was.root.items("metadata", "finalizers"))
+        if not cascades or _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition":
+            return Fate.KEPT
+        option, automatic = "Delete", True
+    else:
+        option = "Prune"
+        automatic = any(_prunes(each) and each.root.text(*_AUTOMATED, "enabled") != "False" for each in (was, now))
+    if f"{option}=false" in _options(item):
+        return Fate.KEPT
+    return Fate.DELETED if automatic and f"{option}=confirm" not in _options(item) else Fate.ON_REQUEST
+
+
+def _prunes(by: Object) -> bool:
+    return by.root.text(*PRUNES[by.kind]) == "True"
+
+
+def _options(item: Object) -> list[str]:
+    return [each.strip() for each in item.root.text("metadata", "annotations", _SYNC_OPTIONS).split(",")]
+
+
+def _is_kept_by_flux(item: Object) -> bool:
+    key, value = MARKS["Kustomization"]
+    return any(item.root.text("metadata", field, key).lower() == value for field in ("annotations", "labels"))
+
+
+def _is_kept_by_helm(item: Object) -> bool:
+    key, value = MARKS["HelmRelease"]
+    return item.root.text("metadata", "annotations", key) == value

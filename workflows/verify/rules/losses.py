@@ -1,0 +1,143 @@
+"""Find what a change removes from under a cluster's machines, past the protection of its pools and its Cluster.
+
+That is their Namespace, one of their CRDs, or the cluster itself together with the policies that protect it.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from guards.kube.access import CAPI, CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT, pluralized
+from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
+from guards.shared.strict import STEP_LABEL
+from workflows.manifests.admission import deletion, namespaces, protection
+from workflows.verify.appliers.model import Applier
+from workflows.verify.appliers.pruning import Fate, fate
+from workflows.verify.findings import Level
+from workflows.verify.objects import Object, grouped, same_namespace
+from workflows.verify.rules import topology
+from workflows.verify.rules.pairs import cluster_name
+from workflows.verify.rules.pruned import has_machines
+from workflows.verify.rules.references import references_of
+from workflows.verify.tree import Applied, Tree, name_of
+
+NAMESPACE, CRD = ("", "Namespace"), ("apiextensions.k8s.io", "CustomResourceDefinition")
+
+
+@dataclass(frozen=True, slots=True)
+class Teardown:
+    """An object that its applier no longer applies, and whose deletion would remove machines."""
+
+    item: Object
+    """A Namespace, a CRD, or a Cluster or control plane that also loses its protection."""
+    applier: Applier
+    """What applied it before the change."""
+    by: Object | None
+    """That Application, Kustomization or HelmRelease after the change. None if it is gone, or was never known."""
+    fate: Fate
+    losses: tuple[Applied, ...]
+    """The Clusters and pools that it takes along. A RolloutPermit that stays shows a cluster too."""
+
+
+def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
+    """Yield the teardowns between two states of a repository. An object that nothing would delete is left out."""
+    permits = {(applier.identity, item.key) for applier, item in tree.applied if item.is_a(ROLLOUT_PERMIT)}
+    residents = [
+        (applier, item)
+        for applier, item in before.applied
+        if applier.reached and (has_machines(item) or (applier.identity, item.key) in permits)
+    ]
+    for applier, item, by in _dropped(tree, before):
+        near = (each for each in residents if _is_same_cluster(applier, each[0]))
+        if item.key[:2] == NAMESPACE:
+            losses = [] if item.name in namespaces.PERMANENT else [each for each in near if _is_in(applier, item, each)]
+        elif item.key[:2] == CRD:
+            losses = [each for each in near if item.name in _definitions(before, each)]
+        else:
+            cluster = cluster_name(before, (applier, item))
+            had, has = (_protection(each, applier, item, cluster) for each in (before, tree))
+            losses = [(applier, item)] if had - has else []
+        if losses and (end := _fate(applier, item, by)) is not Fate.KEPT:
+            yield Teardown(item, applier, by, end, tuple(losses))
+
+
+def _fate(applier: Applier, item: Object, by: Object | None) -> Fate:
+    is_owned = item.is_control_plane and by is not None and by.kind == "Application"  # which Argo CD does not prune
+    return Fate.KEPT if is_owned else fate(item, applier.by, by)
+
+
+def _dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
+    """Yield each Namespace, Cluster API CRD, Cluster and control plane that its applier no longer applies.
+
+    An object that moves to another applier counts: the old one prunes it unless the new one happens to be faster.
+    """
+    alike = grouped(((each.label, each.sign), each) for each in tree.appliers)
+    counts = Counter((each.label, each.sign) for each in before.appliers)
+    broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
+    owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if _matters(item))
+    for applier, item in before.applied:
+        if not _matters(item) or applier.reached is not tree.reached or applier.identity in broken:
+            continue
+        namesakes = alike.get((applier.label, applier.sign), [])
+        moved = namesakes if len(namesakes) >= counts[applier.label, applier.sign] else []
+        heirs = [each for each in namesakes if each.identity == applier.identity] or moved
+        now = owners.get(_identity(applier, item), [])
+        stays = any(other in heirs if applier.by else _is_same_cluster(applier, other) for other in now)
+        if not stays and item.path not in tree.sources.problems:
+            yield applier, item, next((each.by for each in heirs), None)
+
+
+def _matters(item: Object) -> bool:
+    is_definition = item.key[:2] == CRD and item.name.endswith(f".{CAPI}")
+    return is_definition or item.key[:2] == NAMESPACE or item.is_a(CLUSTER) or item.is_control_plane
+
+
+def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
+    return (item.kind, item.name) if item.key[:2] in (NAMESPACE, CRD) else applier.key(item)
+
+
+def _is_same_cluster(one: Applier, other: Applier) -> bool:
+    """A folder without an applier is taken to be applied where Argo CD or Flux runs."""
+    is_local = one.realm == one.seat and other.realm == other.seat
+    return one.realm == other.realm or (is_local and not (one.by and other.by))
+
+
+def _is_in(applier: Applier, namespace: Object, resident: Applied) -> bool:
+    """An object without a namespace is taken to be in the Namespace that is applied along with it."""
+    owner, item = resident
+    given = item.namespace or owner.namespace
+    return given == namespace.name if given else owner is applier
+
+
+def _definitions(tree: Tree, resident: Applied) -> set[str]:
+    """Return the names of the Cluster API CRDs without which the machines of a Cluster or a pool cannot exist."""
+    applier, item = resident
+    kinds = {(CAPI, CLUSTER.name), (CAPI, MACHINE.name), item.key[:2]}
+    if item.is_a(MACHINE_DEPLOYMENT) or topology.pools_of(item):
+        kinds |= {(CAPI, MACHINE_DEPLOYMENT.name), (CAPI, MACHINE_SET.name)}
+    cluster_class = topology.class_of(tree, applier, item) if item.root.at(*topology.TOPOLOGY) else None
+    references = (*references_of(item), *(references_of(cluster_class) if cluster_class else ()))
+    kinds |= {(each.group, each.kind.removesuffix("Template")) for each in references}
+    return {f"{pluralized(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
+
+
+def _protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[tuple[str, str, str]]:
+    """Return the parts of a cluster's `protect`, each as its applier, its kind, and its name or its label."""
+    namespace = item.namespace or applier.namespace or "default"
+
+    def named(*names: str) -> list[Applied]:
+        found = (each for name in names for each in tree.around(applier, name_of).get(name, []))
+        return [each for each in found if _is_same_cluster(applier, each[0])]
+
+    if any(each.key[:2] == NAMESPACE and each.label(GATE_LABEL) == GATE_DISABLED for _, each in named(namespace)):
+        return set()
+    settings = {
+        (by.identity, each.kind, key)
+        for by, each in named(permit_name(cluster))
+        for key in (protection.BUDGET_LABEL, STEP_LABEL)
+        if each.label(key) and same_namespace(each.namespace, namespace)
+    }
+    parts = named(protection.binding_name(namespace, cluster))
+    if settings or parts:
+        parts += named(protection.policy_name(namespace), deletion.name(namespace))
+    return settings | {(by.identity, each.kind, each.name) for by, each in parts}
