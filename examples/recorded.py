@@ -60,6 +60,9 @@ class Recorded:
     def server_ahead(self) -> timedelta:
         return timedelta(0)
 
+    def boot(self) -> None:
+        return None
+
     def wait(self, seconds: float) -> frozenset[Kind]:
         self.at += timedelta(seconds=seconds)
         return frozenset()

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -45,6 +46,15 @@ typer.testing._get_command = cache(typer.testing._get_command)
 
 def pytest_collection_finish() -> None:
     gc.freeze()
+
+
+@pytest.fixture
+def watched_failures(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a machine that broke before the run be repaired at once, as if an earlier run had seen it down.
+
+    Otherwise a short run grants no permit, whatever the rule under test.
+    """
+    monkeypatch.setattr("guards.core.gate.conditions.downtime.LONGEST_WATCH", timedelta(0))
 
 
 _folders: Counter[str] = Counter()

@@ -15,7 +15,7 @@ from guards.core.readings import Reading
 from guards.parameters import Role, Scope
 from guards.shared.check_specs import Check
 from guards.shared.naming import HOLD_ANNOTATION
-from guards.shared.values import Deletion
+from guards.shared.values import Boot, Deletion
 from guards.shared.values import Ready as Ready
 from guards.shared.values import Reference as Reference
 
@@ -367,6 +367,8 @@ class Snapshot(Facts):
     health_checks: tuple[HealthCheck, ...] = ()
     server_ahead: timedelta = timedelta(0)
     """How far the API server's clock is ahead of `taken_at`. Add it to `taken_at` to compare with server timestamps."""
+    boot: Boot | None = None
+    """The boot of the host on which the step runs. None if it is unknown, in watch mode, and in the CLI."""
     whole: bool = False
     """True if this poll fetched every resource kind from the API server, and used no cached objects."""
     after_failure: bool = False

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any, Protocol, TypeVar
 
 from guards.kube.access import Kind
+from guards.shared.values import Boot
 
 T = TypeVar("T")
 
@@ -93,6 +94,10 @@ class Clock(Protocol):
 
     def server_ahead(self) -> timedelta:
         """Return how far the API server's clock was ahead of `now()` at its latest response."""
+        ...
+
+    def boot(self) -> Boot | None:
+        """Return the current boot of this host, or None if the system does not identify it."""
         ...
 
     def wait(self, seconds: float) -> frozenset[Kind]:

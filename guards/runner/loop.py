@@ -28,6 +28,7 @@ from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.notifier import Notifier
 from guards.runner.session import LeaseSession, Session
 from guards.shared.durations import format_duration
+from guards.shared.values import Boot
 
 if TYPE_CHECKING:
     from guards.runner.remediator import Remediator
@@ -57,6 +58,7 @@ class Poller:
     It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
     """
     heartbeats: Callable[[], Heartbeats | None] = lambda: None
+    boot: Callable[[], Boot | None] = lambda: None
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)
@@ -114,6 +116,7 @@ class Poller:
 
     def _probed(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
         snapshot = self.prober.with_results(snapshot, fresh=fresh) if self.prober else snapshot
+        snapshot = replace(snapshot, boot=boot) if (boot := self.boot()) else snapshot
         return replace(snapshot, heartbeats=found) if (found := self.heartbeats()) else snapshot
 
     def _could_not(self, error: KubeError) -> None:

@@ -95,7 +95,7 @@ class LeaseSession:
         ledger = self.fence.ledger
         under_way = is_under_way(ledger, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
         if not self.fence.held or ledger.progress is None or not under_way:
-            return with_history(RunState(started_at=first.taken_at), ledger)
+            return with_history(RunState(started_at=first.taken_at), ledger if self.fence.held else self.fence.found)
         if self.fence.renewed_at is None:
             return RunState(started_at=first.taken_at, forgetful=True)
         memory = resumed(ledger.progress, self.fence.renewed_at, first.taken_at)

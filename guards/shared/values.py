@@ -1,8 +1,7 @@
-"""Value types for Cluster API objects, shared by the core and the control-plane adapters, which must not import the
-core.
-"""
+"""Value types that the core shares with the control-plane adapters and the simulator, which must not import it."""
 
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import StrEnum
 from typing import Literal
 
@@ -32,6 +31,15 @@ class Reference:
     def kind_and_group(self) -> str:
         """The kind and group in Go's GroupKind format, such as `MetalMachine.infrastructure.cluster.x-k8s.io`."""
         return f"{self.kind}.{self.group}" if self.group else self.kind
+
+
+@dataclass(frozen=True, slots=True)
+class Boot:
+    """The current boot of the host on which a pod runs. All pods of that host see the same one."""
+
+    id: str
+    at: datetime
+    """The pod's monotonic time less the host's uptime, which setting a clock does not change."""
 
 
 DeletionStage = Literal["drain", "etcd-hook", "quorum-hold", "unserved-hook"]

@@ -9,6 +9,7 @@ from guards.kube.access import EVENT, INFRASTRUCTURE, READ, RUN_RULES, Kind, Rul
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.shared.naming import attention_lease_name, lease_name, permit_name
+from guards.shared.values import Boot
 from guards.simulator import deletion, gaps, permits, stored, wire_community
 from guards.simulator.records import MachineRecord, Record
 from guards.simulator.render import render
@@ -61,6 +62,8 @@ class Simulation(World):
         """
         self.requests = 0
         """Number of API requests so far, excluding discovery, which the real client caches."""
+        self.boot_id = "management"
+        """The boot ID of the host on which the next pod runs."""
         self._watched: dict[str, Kind] = {}
         self._wire: dict[str, tuple[int, Object]] = {}
         super().__init__(**world)
@@ -73,6 +76,9 @@ class Simulation(World):
 
     def server_ahead(self) -> timedelta:
         return self.ahead
+
+    def boot(self) -> Boot | None:
+        return Boot(self.boot_id, self.now() - timedelta(seconds=self.engine.seconds))
 
     def wait(self, seconds: float) -> frozenset[Kind]:
         """Advance the simulation by up to `seconds`. Return early with the watched kinds that changed."""

@@ -51,7 +51,7 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
     poller = Poller(observer, environment.clock, environment.journal, prober)
     if parameters.enforce:
-        poller.heartbeats = environment.heartbeats
+        poller.heartbeats, poller.boot = environment.heartbeats, environment.clock.boot
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller

@@ -53,7 +53,8 @@ def _delays(wait: Wait) -> bool:
 
 def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
-    found = waits(poll.once(_as_a_run), pool, removal)
+    # Only a run can watch a broken machine, and that needs nothing of the operator.
+    found = [each for each in waits(poll.once(_as_a_run), pool, removal) if each.rule != "downtime"]
     known = [each for each in found if not any(_as_unknown(poll, each))]
     return list(dict.fromkeys((*known, *(unknown for each in found for unknown in _as_unknown(poll, each)))))
 

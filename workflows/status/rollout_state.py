@@ -35,6 +35,7 @@ _AWAITED = {
     "approval": "your approval",
     "window": "a maintenance window",
     "hook": "a hook",
+    "downtime": "confirmation that a machine stays down",
 }
 
 

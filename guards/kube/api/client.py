@@ -25,6 +25,7 @@ from guards.kube.api.watch import Alarm, Collection, Watcher, start
 from guards.kube.errors import NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.kube.rate_limit import READS, WATCHES, Pace
+from guards.shared.values import Boot
 
 T = TypeVar("T")
 
@@ -236,6 +237,9 @@ class Client:
 
     def server_ahead(self) -> timedelta:
         return self._clock.server_ahead()
+
+    def boot(self) -> Boot | None:
+        return self._clock.boot()
 
     def wait(self, seconds: float) -> frozenset[Kind]:
         """Wait up to `seconds` for a watch event, and return the kinds that changed.

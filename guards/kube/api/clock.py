@@ -9,8 +9,12 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
+from pathlib import Path
+
+from guards.shared.values import Boot
 
 _STEADY = getattr(time, "CLOCK_BOOTTIME", None)
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 def steady() -> float:
@@ -40,6 +44,17 @@ class ServerClock:
         """Return the server clock's offset at the latest response. Negative if the server is behind."""
         with self._lock:
             return self._ahead
+
+    def boot(self) -> Boot | None:
+        """Return the host's current boot. None unless the monotonic clock is Linux's, which counts from the boot."""
+        if _STEADY is None or self.monotonic is not steady:
+            return None
+        try:
+            boot_id = BOOT_ID.read_text(encoding="ascii", errors="replace").strip()
+        except OSError:
+            return None
+        with self._lock:
+            return Boot(boot_id, self._origin) if boot_id else None
 
     def observe(self, date: str | None, sent: float) -> None:
         """Update the estimate of the server's clock offset from the `Date` header of a response that has just arrived.

@@ -83,6 +83,7 @@ def without_details(memory: RunState) -> RunState:
         good_at=None,
         milestones={},
         down_since={},
+        downtimes={},
         down_before=frozenset(),
         silent_since={},
         pinned={},

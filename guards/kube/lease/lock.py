@@ -73,6 +73,8 @@ class LeaseLock:
         self._lease: Object | None = None
         """The stored Lease object, while this run holds it."""
         self._ledger = LeaseState()
+        self.found = LeaseState()
+        """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self._renewed_at: datetime | None = None
         self._still: tuple[str, datetime] = ("", datetime.min)
         """The resourceVersion of a Lease held by another run, and the time since which it has been unchanged."""
@@ -121,7 +123,8 @@ class LeaseLock:
             self._renewed_at = instant(lease, "spec", "renewTime")
             self._adopt(lease)
             return None
-        if self._was_ours(lease_state_of(lease)):
+        self.found = lease_state_of(lease)
+        if self._was_ours(self.found):
             return self._lose(f"is no longer held by this run (holder: {holder or 'none'})")
         reason = self._standing(lease, holder) if holder else None
         if not reason:

@@ -210,6 +210,7 @@ def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_
 
 
 @pytest.mark.thorough
+@pytest.mark.usefixtures("watched_failures")
 def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
     cluster = Cluster("cp", "w")
     cluster.plan("cp-4", ready=NEVER)
@@ -222,6 +223,7 @@ def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
 
 
 @pytest.mark.thorough
+@pytest.mark.usefixtures("watched_failures")
 def test_healthy_worker_annotated_for_deletion_is_not_removed_under_the_permit_of_a_broken_worker():
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")

@@ -32,6 +32,7 @@ def test_closing_a_record_names_each_machine_whose_hook_or_soak_it_discards(chan
 
 
 @pytest.mark.thorough
+@pytest.mark.usefixtures("watched_failures")
 def test_command_for_a_failed_hook_keeps_the_hook_of_another_machine_even_if_it_is_typed_twice():
     lab = Hooked("w", workers={"w": 2})
     lab.fail(AFTER, "w-1", times=9)

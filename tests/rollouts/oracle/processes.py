@@ -19,6 +19,7 @@ from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.output.journal import Journal
 from guards.parameters import Parameters
+from guards.shared.values import Boot
 from guards.simulator import SimulatedTalos, Simulation
 from guards.steps import Environment, run_step
 from tests.rollouts.oracle.evidence import everything
@@ -105,6 +106,10 @@ class Process:
 
     def server_ahead(self) -> timedelta:
         return self._simulation.ahead - self._ahead
+
+    def boot(self) -> Boot:
+        boot = self._simulation.boot()
+        return replace(boot, at=boot.at + self._ahead)
 
     def end(self) -> None:
         self._dead = True

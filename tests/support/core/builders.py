@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 
 from guards.core.model import ClusterFacts, Machine, Pool, Ready, Reference, Snapshot, Strategy
+from guards.core.run_state import Downtime
 from guards.parameters import Parameters, Scope
 
 CP, WORKERS = Scope.CONTROL_PLANE, Scope.WORKERS
@@ -127,3 +128,9 @@ def snapshot(
     rest = (*(HEALTHY_CP if CP not in scopes else ()), *(HEALTHY_WORKERS if WORKERS not in scopes else ()))
     pools = (pool(CP), pool(WORKERS)) if pools is None else pools
     return Snapshot(taken_at=at, cluster=cluster, pools=pools, machines=(*machines, *rest), notes=notes, whole=True)
+
+
+def watched(seen: Snapshot) -> dict[str, Downtime]:
+    """Return the `downtimes` of a run that has seen each failure of this snapshot for an hour."""
+    failed = (m for m in seen.machines if m.ready is not Ready.TRUE)
+    return {m.uid: Downtime(m.node_ready_since or m.created_at, timedelta(hours=1)) for m in failed}

@@ -15,7 +15,19 @@ from guards.core.readings import Reading
 from guards.core.replacements import Cause, Records, Replacement
 from guards.core.run_state import RunState
 from guards.shared.check_specs import Check, PrometheusCheck, encode
-from tests.support.core.builders import CLUSTER, CP, NOON, WORKERS, after, machine, parameters, pool, snapshot, starting
+from tests.support.core.builders import (
+    CLUSTER,
+    CP,
+    NOON,
+    WORKERS,
+    after,
+    machine,
+    parameters,
+    pool,
+    snapshot,
+    starting,
+    watched,
+)
 
 CP_KEY, WORKERS_KEY = "control-plane", "workers/homelab-workers"
 CP_POOL, WORKER_POOL = pool(CP), pool(WORKERS)
@@ -55,7 +67,7 @@ def make_poll(
     seen = replace(seen, server_ahead=AHEAD, readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
     asked = parameters(**{"enforce": True, "checks": encode(checks), "canary": canary, **settings})
-    poll = Poll(seen, RunState(**{"started_at": seen.taken_at, **memory}), asked)
+    poll = Poll(seen, RunState(**{"started_at": seen.taken_at, "downtimes": watched(seen), **memory}), asked)
     entries = {group.key: " ".join(group.roster) for group in groups(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
     gate = Gate(permits=tuple(permits), records=Records(tuple(records), rosters, stored_uid))

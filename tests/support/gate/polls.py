@@ -93,7 +93,7 @@ def make_poll(
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
     pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
     snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), whole=whole)
-    remembered = RunState(**{"started_at": after(-3600)} | dict(memory))
+    remembered = RunState(**{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(memory))
     poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
     stored = Records(tuple(records), {group.key: group.roster for group in groups(poll)}, CLUSTER.uid)
     return with_gate(poll, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))

@@ -2,13 +2,17 @@
 
 A jump distorts the age of the server's timestamps, so `guards.core.poll.age` never returns more than the time since the
 last jump. Durations between polls use the pod's monotonic clock and are unaffected.
+
+Within a pod, a jump changes the offset between those two clocks. Between pods, it changes the time at which a host
+appears to have booted, which only a later pod on the same host can see.
 """
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
+from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.run_state import RunState, longer
+from guards.core.run_state import ClockRecord, RunState, longer
 
 LARGEST_SKEW = timedelta(seconds=30)
 """How much the offset between the API server's clock and the pod's may change between polls.
@@ -22,21 +26,59 @@ CALM_PERIOD = timedelta(seconds=60)
 This period must also include at least CALM_LOOKS polls.
 """
 JUMPING_LIMIT = timedelta(minutes=10)
+BOOTS_KEPT = 8
 
 
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
     memory, ahead = poll.memory, poll.snapshot.server_ahead
+    jump = _since_earlier_pod(poll) if memory.server_ahead is None else ahead - memory.server_ahead
+    if abs(jump) > LARGEST_SKEW:
+        return _jumped(poll, jump)
     if memory.server_ahead is None:
-        return replace(memory, server_ahead=ahead)
-    if abs(ahead - memory.server_ahead) > LARGEST_SKEW:
-        since = memory.jumping_since or poll.now
-        return replace(memory, server_ahead=ahead, ages_since=poll.now, jumping_since=since, calm=None)
+        return _at_first_poll(poll)
     if memory.jumping_since is None:
         return memory
     calm = longer(memory.calm, poll.now)
     over = calm.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
     return replace(memory, calm=calm, jumping_since=None if over else memory.jumping_since)
+
+
+def _own_boot(poll: Poll) -> dict[str, datetime]:
+    boot = poll.snapshot.boot
+    return {boot.id: boot.at + poll.snapshot.server_ahead} if boot else {}
+
+
+def _since_earlier_pod(poll: Poll) -> timedelta:
+    """Return how far the clock has jumped since a pod last ran on this host. Zero if none has."""
+    known = poll.memory.clock.boots
+    return next((at - known[each] for each, at in _own_boot(poll).items() if each in known), timedelta(0))
+
+
+def _jumped(poll: Poll, jump: timedelta) -> RunState:
+    memory, snapshot = poll.memory, poll.snapshot
+    earlier = memory.clock.set_back if memory.jumping_since else timedelta(0)
+    clock = ClockRecord(_own_boot(poll), snapshot.server_time, max(earlier - jump, timedelta(0)))
+    since = memory.jumping_since or poll.now
+    return replace(
+        memory, server_ahead=snapshot.server_ahead, ages_since=poll.now, jumping_since=since, calm=None, clock=clock
+    )
+
+
+def _at_first_poll(poll: Poll) -> RunState:
+    """Take this pod's baselines, and keep counting ages from a jump that an earlier pod or run has seen."""
+    memory, ahead, own = poll.memory, poll.snapshot.server_ahead, _own_boot(poll)
+    others = [entry for entry in memory.clock.boots.items() if entry[0] not in own]
+    clock = replace(memory.clock, boots=dict([*others, *own.items()][-BOOTS_KEPT:]))
+    inherited = clock.jumped_at and min(clock.jumped_at - ahead, poll.now)
+    ages_since = max(filter(None, (memory.ages_since, inherited)), default=None)
+    return replace(memory, server_ahead=ahead, ages_since=ages_since, clock=clock)
+
+
+def dated_ahead(poll: Poll) -> list[Machine]:
+    """Return the machines whose Ready condition is dated in the future, so that no timer of theirs runs yet."""
+    latest = poll.snapshot.server_time + LARGEST_SKEW
+    return [m for m in poll.snapshot.machines if (m.ready_since or m.created_at) > latest]
 
 
 def jumps_for_too_long(poll: Poll) -> bool:

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from guards.kube.api.client import Client
-from guards.kube.api.clock import ServerClock, http_date, steady
+from guards.kube.api.clock import BOOT_ID, ServerClock, http_date, steady
 from tests.guards.kube.api.conftest import NOON, FakeTime
 from tests.support.api.faulty import Faulty, reply
 from tests.support.api.wire import names, page
@@ -127,3 +127,19 @@ def test_list_request_succeeds_even_if_the_servers_date_header_goes_back_in_time
     names(client)
     assert names(client) == ["b"]
     assert abs(client.server_ahead() + timedelta(hours=1)) <= timedelta(seconds=3)
+
+
+@pytest.mark.skipif(not BOOT_ID.exists(), reason="needs Linux")
+def test_two_processes_of_one_host_compute_boot_times_that_differ_by_the_step_between_them() -> None:
+    before, after = ServerClock(), ServerClock()
+    before.observe(date(), steady())
+    after.observe(date(hours=2), steady())
+    first, second = before.boot(), after.boot()
+    assert first is not None
+    assert second is not None
+    assert first.id == second.id
+    assert abs(second.at - first.at - timedelta(hours=2)) < timedelta(seconds=5)
+
+
+def test_boot_is_unknown_if_the_monotonic_clock_is_not_the_hosts() -> None:
+    assert Clocks(NOON).server.boot() is None

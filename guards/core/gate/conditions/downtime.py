@@ -1,0 +1,69 @@
+"""Delay a repair until runs have themselves seen the machine down for a while.
+
+A machine counts as broken by the age of a timestamp. If a clock was stepped while no run was active, a machine that is
+only rebooting looks as if it had been down for hours.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.machines.removals import Loss, Removal, loss_of
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_hidden, others
+from guards.core.run_state import Downtime, RunState
+from guards.core.verdict import Wait
+from guards.core.wording import names
+from guards.shared.durations import format_duration
+
+LONGEST_WATCH = timedelta(minutes=5)
+"""How long runs must see a machine down before its repair, unless `repairAfter` is shorter."""
+
+
+def note_downtimes(poll: Poll) -> RunState:
+    """Add the time since this pod's last poll to each failure that has lasted."""
+    memory = poll.memory
+    if not poll.parameters.enforce:
+        return memory
+    elapsed = poll.now - (memory.looked_at or poll.now)
+    found = {}
+    for machine in filter(_lacks_a_ready_node, others(poll.snapshot)):
+        since = (machine.node_ready_since if machine.node else machine.ready_since) or machine.created_at
+        if (known := memory.downtimes.get(machine.uid)) and known.since == since:
+            found[machine.uid] = known if is_hidden(machine) else replace(known, seen=known.seen + elapsed)
+        else:
+            found[machine.uid] = Downtime(since)
+    return replace(memory, downtimes=found)
+
+
+def _lacks_a_ready_node(machine: Machine) -> bool:
+    return machine.deleting_since is None and not (machine.node and machine.node_ready is Ready.TRUE)
+
+
+def left_to_watch(poll: Poll, machine: Machine) -> timedelta:
+    """Return how much longer a run must see the machine down. Zero unless `repairAfter` has decided its state."""
+    if not _lacks_a_ready_node(machine) or loss_of(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
+        return timedelta(0)
+    known = poll.memory.downtimes.get(machine.uid)
+    return max(_watch(poll) - (known.seen if known else timedelta(0)), timedelta(0))
+
+
+def _watch(poll: Poll) -> timedelta:
+    return min(poll.parameters.repair_after, LONGEST_WATCH)
+
+
+def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield a wait while the removal relies on a machine being broken that may only be rebooting.
+
+    A repair relies on that for all machines that are down: it does not wait for them, and may take one of them instead.
+    """
+    if removal.loss is Loss.NOTHING:
+        return
+    machines = others(poll.snapshot) if removal.is_repair else removal.machines
+    if unsure := {m: left for m in machines if (left := left_to_watch(poll, m))}:
+        yield Wait(
+            "downtime",
+            f"confirming that {names(list(unsure))} stays down",
+            f"a run must see that for {format_duration(_watch(poll))}, in case a clock was stepped",
+            poll.snapshot.server_time + max(unsure.values()),
+        )

@@ -1,0 +1,42 @@
+"""Report that timestamps cannot be trusted, because the API server's clock has jumped or is behind another one."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.clock_skew import JUMPING_LIMIT, dated_ahead
+from guards.core.verdict import Finding
+from guards.core.wording import names
+from guards.shared.durations import format_duration
+from guards.shared.remedies import Remedy, Risk
+
+_COMPARE = Remedy("compare the clocks of the management cluster (chronyc tracking, talosctl time)", "", Risk.NOTHING)
+
+
+def clock_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield the evidence that a clock is wrong, and its effect on timers and overrides."""
+    memory = poll.memory
+    if memory.jumping_since is not None and memory.ages_since is not None:
+        text = (
+            f"the API server's clock has jumped: object ages are measured from {memory.ages_since:%H:%M:%S} UTC, and "
+            f"the run fails if it is still jumping at {memory.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC"
+        )
+        yield Finding("clock", text, remedies=(_COMPARE,))
+    if early := dated_ahead(poll):
+        until = max(m.ready_since or m.created_at for m in early)
+        text = f"the status of {names(early)} is dated in the future: timers wait until {until:%Y-%m-%d %H:%M:%S} UTC"
+        yield Finding("clock", text, remedies=(_COMPARE,))
+    yield from _prolonged_overrides(poll)
+
+
+def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
+    """Yield the overrides that may outlast their `--for`. A run never changes an override."""
+    clock = poll.memory.clock
+    if clock.jumped_at is None or not clock.set_back:
+        return
+    close = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING)
+    for each in gate_of(poll.snapshot).overrides:
+        if each.expires_at and (each.at is None or each.at <= clock.jumped_at + clock.set_back):
+            text = f"its override may end {format_duration(clock.set_back)} late, because the clock was set back"
+            yield Finding("clock", text, f"{each.kind} {each.name}", remedies=(close,))
