@@ -1,6 +1,6 @@
 """The typed events that a step records. Field names are the JSON keys: add fields with defaults, never rename one."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from typing import ClassVar, cast
@@ -149,6 +149,9 @@ class Ended:
     """
     updated: int | None = None
     """The number of machines updated in place in the run so far. None if there are none."""
+    causes: tuple[Finding, ...] = field(default=(), compare=False)
+    """The findings for which the step failed, with their remedies. Earlier releases recorded none."""
+    label: str = field(default="", compare=False)
 
 
 Event = Started | MachineChanged | Waiting | Reported | PermitChanged | ReplacementChanged | Dropped | Ended

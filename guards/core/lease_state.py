@@ -10,9 +10,13 @@ from enum import StrEnum
 
 from guards.core.model import Snapshot
 from guards.core.run_state import RunState
+from guards.core.verdict import Finding, Result, storable
 from guards.exits import Exit
+from guards.shared.text import all_or_none
 
 BUDGET_PERIOD = timedelta(hours=24)
+LONGEST_SENTENCE, LONGEST_COMMANDS, LONGEST_CAUSES = 4_000, 8_000, 6_000
+"""The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings."""
 
 
 class Action(StrEnum):
@@ -108,6 +112,27 @@ class LastRun:
     """
     commands: tuple[str, ...] = ()
     """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
+    causes: tuple[Finding, ...] = field(default=(), compare=False)
+    """The findings for which the run failed, with their remedies."""
+    label: str = field(default="", compare=False)
+
+    @property
+    def result(self) -> Result:
+        """The result as far as it is stored. If none is, the outcome counts as not established."""
+        code = Exit.BUG if self.exit is None else Exit(self.exit)
+        return Result(code, self.sentence, commands=self.commands, causes=self.causes, label=self.label)
+
+
+def ended_as(last: LastRun, result: Result) -> LastRun:
+    """Return the record of a run with as much of its result as the Lease has room for."""
+    return replace(
+        last,
+        exit=int(result.exit),
+        sentence=result.reason_within(LONGEST_SENTENCE),
+        commands=all_or_none(result.commands, LONGEST_COMMANDS),
+        causes=storable(result.findings, LONGEST_CAUSES),
+        label=result.label,
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import StrEnum
 
 from guards.shared.preconditions import Probe
+from guards.shared.remedies import Remedy
 from guards.shared.rules import RuleId
 
 
@@ -28,7 +29,7 @@ class Outcome:
     name: str
     """The name of the object that the precondition failed on. A user can waive it as `RULE/NAME`."""
     text: str
-    """A message with the object, the cause and the fix.
+    """The object and the cause.
 
     It never contains a secret, and is stable while the cause lasts.
     """
@@ -36,6 +37,8 @@ class Outcome:
     """The name of the affected Machine. Empty if the outcome affects every replacement in the pool."""
     is_warning: bool = False
     """With SKIPPED: the rule was evaluated, but its result is only a guess."""
+    remedies: tuple[Remedy, ...] = ()
+    """How to remove the cause. The waiver is added later."""
 
 
 @dataclass(frozen=True, slots=True)

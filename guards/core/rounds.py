@@ -118,7 +118,7 @@ class Preparation:
         """Return what a person is told once the repeats are used up."""
         return (
             f"the hooks {self.hooks} ran {self.repeats + 1} times, and each time the machine was then held for more "
-            f"than {format_duration(LONGEST_HOLD)}. A new run repeats them; if their work still stands, let it go"
+            f"than {format_duration(LONGEST_HOLD)}. A new run repeats them"
         )
 
 

@@ -1,15 +1,20 @@
 """The result types of rules and steps: findings, waits, verdicts and final results."""
 
-import re
+import dataclasses
+import json
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
+from typing import Annotated, Literal
+
+from pydantic import GetPydanticSchema
 
 from guards.exits import Exit
-from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
-from guards.shared.remedies import Remedy
+from guards.shared import sentences
+from guards.shared.remedies import Remedy, by_loss
 from guards.shared.rules import RuleId
-from guards.shared.sentences import advised
+from guards.shared.suspension import RULE_KEY
 from guards.shared.text import cut, printable
 
 
@@ -28,26 +33,75 @@ class Decision(StrEnum):
     REFUSED = "refused"
 
 
-RULE = re.compile(r" \[([\w-]+)\]$")
-"""The pattern of the `[rule]` suffix that ends a formatted Finding."""
-
-
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A message that a rule reports. `rule` is that rule's ID, such as "G2" or "max-surge"."""
+    """What a rule reports: a cause, and what can be done about it. Field names are stored: never rename one."""
 
-    rule: RuleId
+    rule: Annotated[RuleId | Literal[""], GetPydanticSchema(lambda _, schema_of: schema_of(str))]
+    """The rule's ID, such as "G2", or empty for a cause such as a timeout. A stored one may be of a later release."""
     text: str
+    """The cause. It contains no command and no instruction."""
     subject: str = ""
     """The object that the finding concerns, as `Kind name`. Empty if the text names it."""
     field: tuple[str, ...] = ()
     """The path of the invalid field, relative to the pool's strategy. Empty if the finding concerns no such field."""
     remedies: tuple[Remedy, ...] = ()
-    """What an operator can do about it. `text` is only the cause."""
+    """What an operator can do about it."""
+    gist: str = dataclasses.field(default="", compare=False)
+    """The cause without the details that soon go out of date, such as machine conditions. Empty if it has none."""
+    key: str = dataclasses.field(default="", compare=False)
+    """What tells it from the rule's other findings, such as the key of a wait or the waiver of a precondition."""
 
     def __str__(self) -> str:
-        text = advised(self.text, self.remedies)
-        return f"{self.subject}: {text} [{self.rule}]" if self.subject else f"{text} [{self.rule}]"
+        return sentences.message([self])
+
+    @property
+    def advised(self) -> str:
+        """The cause and the remedies, for an output that shows the subject and the rule separately."""
+        return sentences.advised(self.text, self.remedies)
+
+    @property
+    def brief(self) -> "Finding":
+        """The finding as it can be quoted later: without details and remedies."""
+        return replace(self, text=self.gist or self.text, remedies=())
+
+    @property
+    def machine(self) -> str:
+        """The name of the Machine that is the subject, or ""."""
+        kind, _, name = self.subject.partition(" ")
+        return name if kind == "Machine" else ""
+
+
+def remedies_in(findings: Iterable[Finding]) -> tuple[Remedy, ...]:
+    """Return the remedies of all the findings, the least destructive first."""
+    return by_loss(remedy for finding in findings for remedy in finding.remedies)
+
+
+def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
+    """Return the findings, reduced until their JSON takes at most `limit` bytes.
+
+    Long causes are shortened first. Then findings without remedies are left out, then the most destructive remedies.
+    """
+
+    def fits() -> bool:
+        return len(json.dumps([dataclasses.asdict(each) for each in kept])) <= limit
+
+    kept = list(findings)
+    if not fits():
+        kept = [replace(each, text=cut(each.text, 400), gist=cut(each.gist, 400)) for each in kept[:20]]
+    while kept and not fits():
+        bare, remedies = [each for each in kept[3:] if not each.remedies], remedies_in(kept)
+        if bare or not remedies:
+            kept.remove((bare or kept)[-1])
+        else:
+            kept = [replace(each, remedies=tuple(r for r in each.remedies if r != remedies[-1])) for each in kept]
+    return tuple(kept)
+
+
+def led_by(remedies: Iterable[Remedy], findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return the findings, with remedies that concern them all ahead of their own. There must be a finding."""
+    first, *others = findings
+    return replace(first, remedies=tuple(dict.fromkeys((*remedies, *first.remedies)))), *others
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,8 +129,8 @@ class Wait:
     For a manual approval, it lists what the operator approves, as space-separated `SPEC:POINT` pairs. SPEC is a hash of
     all pools' specs. POINT is where the rollout stops, such as `workers`.
     """
-    command: str = ""
-    """A command that an operator can run to end the wait."""
+    remedies: tuple[Remedy, ...] = ()
+    """What an operator can do to end the wait. `guards.core.explain.overdue` adds more once it lasts too long."""
     pool: str = ""
     """The pool whose rollout is delayed, as `Kind name`.
 
@@ -89,17 +143,24 @@ class Wait:
     """
     urgent: bool = False
     """Whether an operator is paged immediately."""
+    about: str = dataclasses.field(default="", compare=False)
+    """What is awaited, in a few words such as `check ceph`. It is set for the waits that keep a replacement open."""
 
     @property
     def text(self) -> str:
         until = f" until {self.until:%Y-%m-%d %H:%M:%S} UTC" if self.until else ""
         seen = f" ({self.seen})" if self.seen else ""
-        return f"{self.reason}{until}{seen}" + (f"; to continue: {self.command}" if self.command else "")
+        return f"{self.reason}{until}{seen}"
+
+    @property
+    def suspension_key(self) -> str:
+        """The `key` that the Workflow stores: what an approval is for, or else the rule."""
+        return f"{RULE_KEY}{self.rule}" if self.until else self.key
 
     @property
     def finding(self) -> Finding:
         held = f"{self.before} is held" if self.before else "all machines are up to date"
-        return Finding(self.rule, f"{held}: {self.text}", self.pool)
+        return Finding(self.rule, f"{held}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,9 +193,7 @@ class Verdict:
 
     exit: Exit | None
     sentence: str
-    """The one-line status message for the run list: the object, the observed and expected state,
-    and the next command.
-    """
+    """The one-line status message for the run list. `failed` and `adding` derive it from `causes`."""
     findings: tuple[Finding, ...] = ()
     """Additional findings to log for this poll."""
     poll_within: timedelta = timedelta(seconds=30)
@@ -152,6 +211,23 @@ class Verdict:
 
     If it is set, the step exits with code 0 although its rollout is unfinished.
     """
+    causes: tuple[Finding, ...] = dataclasses.field(default=(), compare=False)
+    """The findings for which the step fails. Empty if it does not."""
+
+    @classmethod
+    def failed(
+        cls, code: Exit, causes: Iterable[Finding], findings: tuple[Finding, ...] = (), commands: tuple[str, ...] = ()
+    ) -> "Verdict":
+        return cls(None, "", findings, commands=commands).failing(code, *causes)
+
+    def failing(self, code: Exit, *causes: Finding) -> "Verdict":
+        """Return the verdict changed to fail for these causes alone."""
+        return replace(self, exit=code, sentence=sentences.failure(causes), causes=causes, suspension=None)
+
+    def adding(self, *more: Finding) -> "Verdict":
+        """Return the verdict that ends a step with further findings in its status message."""
+        result = Result(self.exit or Exit.DONE, self.sentence, causes=self.causes).adding(*more)
+        return replace(self, sentence=result.sentence, causes=result.causes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,11 +255,40 @@ class Result:
     """
     resume_in: timedelta | None = None
     """The duration of the suspension. None if an operator must end it."""
+    causes: tuple[Finding, ...] = dataclasses.field(default=(), compare=False)
+    """The findings for which the step or the run failed, with their remedies. `sentence` is derived from them.
+
+    Empty after a success, and after an error that has only a message.
+    """
+    label: str = dataclasses.field(default="", compare=False)
+    """Preflight's decision, if the status message of a failure begins with it."""
+
+    @classmethod
+    def failed(cls, code: Exit, *causes: Finding, label: str = "") -> "Result":
+        return cls(code, sentences.failure(causes, label), causes=causes, label=label)
+
+    @property
+    def findings(self) -> tuple[Finding, ...]:
+        """The causes of a failure. An error that has only a message is one cause."""
+        return self.causes or (() if self.exit is Exit.DONE else (Finding("", self.reason.removesuffix(".")),))
+
+    def adding(self, *more: Finding) -> "Result":
+        """Return the result with further findings in its status message."""
+        if not more:
+            return self
+        if self.exit is Exit.DONE:
+            return replace(self, sentence=f"{self.sentence.removesuffix('.')}; {sentences.message(more)}")
+        causes = (*self.findings, *more)
+        return replace(self, sentence=sentences.failure(causes, self.label), causes=causes)
+
+    def noting(self, *notes: str) -> "Result":
+        """Return the result with the notes that are not empty in its status message."""
+        return self.adding(*(Finding("", note) for note in notes if note))
 
     @property
     def reason(self) -> str:
         """The status message without the suggested commands for pausing the rollout."""
-        return self.sentence.removesuffix(_brake(self.commands))
+        return self.sentence.removesuffix(sentences.brake(self.commands))
 
     @property
     def text(self) -> str:
@@ -191,28 +296,19 @@ class Result:
 
         It is meant for outputs that have no separate field for those commands, such as Argo's.
         """
-        return self.reason.removesuffix(".") + _brake(self.commands) if self.commands else self.sentence
+        return self.reason.removesuffix(".") + sentences.brake(self.commands) if self.commands else self.sentence
+
+    def reason_within(self, limit: int) -> str:
+        """Return `reason` as one line of at most `limit` bytes. No command is cut."""
+        fits = len(self.reason.encode()) <= limit or not self.causes
+        return cut(printable(self.reason if fits else sentences.failure(self.causes, self.label, limit), limit), limit)
 
     def text_within(self, limit: int) -> str:
-        """Return the status message followed by any commands that pause the rollout, cut to at most `limit` bytes.
+        """Return `text` as one line of at most `limit` bytes. No command is cut.
 
-        The message is shortened first, but not below half of `limit`. If the result is still too long, the commands are
-        cut.
+        The message is shortened first, but not below half of `limit`. If the commands that pause the rollout still do
+        not fit, they are all left out.
         """
-        room = max(limit - len(_brake(self.commands)), limit // 2)
-        shorter = replace(self, sentence=cut(printable(self.reason, room), room))
-        return cut(printable(shorter.text, limit), limit)
-
-
-def _brake(commands: tuple[str, ...]) -> str:
-    """Return the text that appends the commands for pausing the rollout to a status message. Empty if there are none.
-
-    `guards.kube.legacy.split_commands` parses this text.
-    """
-    if not commands:
-        return ""
-    cluster = " and false in place of true" if any(PAUSE_CLUSTER in each for each in commands) else ""
-    return (
-        f". Brake: {'; '.join(commands)} (release with {PAUSED_ANNOTATION}- in place of {PAUSED_ANNOTATION}=true"
-        f"{cluster}; while paused no replacement is created)."
-    )
+        brake = sentences.brake(self.commands, limit - min(len(self.reason.encode()), limit // 2))
+        reason = self.reason_within(limit - len(brake.encode()))
+        return reason.removesuffix(".") + printable(brake, limit) if brake else reason

@@ -4,9 +4,11 @@ Argo enforces the timeout of a pod that is never scheduled only when something e
 change.
 """
 
+from dataclasses import replace
+
 from guards.core.verdict import Finding, Result
 from guards.drill.rows import DrillRow, encode_rows, lines, parse_rows, tally
-from guards.drill.trials import trial_rows
+from guards.drill.trials import EXPORT, trial_rows
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import output
@@ -19,6 +21,7 @@ from guards.output.journal import Journal
 from guards.parameters import SCOPES, VerdictParameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import names_in_call
+from guards.shared.remedies import Remedy, Risk, inspection, rerun, safe
 from guards.shared.trials import DRILL, ROWS, SIDECAR, TRY
 
 PAUSE = 2.0
@@ -77,15 +80,19 @@ def _result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameter
     failed = [row for row in rows if row.result == "bad"]
     cluster = parameters.cluster_name, parameters.cluster_namespace
     if not rows:
-        return Result(Exit.CONTRACT, "preflight has not named the hooks to try; next: capi-rollout export, then sync")
+        export = safe("export and sync", EXPORT)
+        return Result.failed(Exit.CONTRACT, Finding("", "preflight has not named the hooks to try", remedies=(export,)))
     if not failed:
         return Result(Exit.DONE, tally(rows))
-    first = f"{failed[0].item}: {failed[0].seen}"
+    first, fix = f"{failed[0].item}: {failed[0].seen}", safe("fix the cause", failed[0].next)
     if parameters.drill:
-        return Result(Exit.REFUSED, f"{tally(rows)}; {first}; next: {failed[0].next}")
-    more = f" ({len(failed) - 1} more failed; to list them: {cli_hint(DRILL, *cluster)})" if failed[1:] else ""
-    again = cli_hint("submit", *cluster, *_flags(workflow))
-    said = f"{first}{more}; this run granted no permit; next: {failed[0].next}; then: {again}"
-    if SIDECAR in names_in_call(parameters.call):
-        return Result(Exit.REFUSED, said)
-    return Result(Exit.REFUSED, str(Finding("hook", f"{said}; to roll out without trials, remove tryHooks")))
+        return Result.failed(Exit.REFUSED, Finding("", f"{tally(rows)}; {first}", remedies=(fix,)))
+    remedies = [fix, rerun(cli_hint("submit", *cluster, *_flags(workflow)))]
+    if failed[1:]:
+        first += f" ({len(failed) - 1} more failed)"
+        remedies += [inspection("list all failures", cli_hint(DRILL, *cluster))]
+    cause = Finding("", f"{first}; this run granted no permit", remedies=tuple(remedies), gist=first)
+    if SIDECAR not in names_in_call(parameters.call):
+        untried = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
+        cause = replace(cause, rule="hook", remedies=(*remedies, untried))
+    return Result.failed(Exit.REFUSED, cause)

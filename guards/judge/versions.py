@@ -10,6 +10,8 @@ from guards.judge.findings import Finding, Level
 from guards.judge.os_images import versions_in_names
 from guards.judge.successor import BLANK_POOL, Successor
 from guards.judge.talos_images import kubernetes_images, tag_of
+from guards.shared import sentences
+from guards.shared.remedies import safe
 from guards.talos.versions import minor
 
 _VERSION = re.compile(r"v?(0|[1-9]\d{0,8})(\.(0|[1-9]\d{0,8})){2}([-+][-+.\w]*)?", re.ASCII)
@@ -61,7 +63,7 @@ def _step(successor: Successor, rule: str) -> str:
     before = successor.before if successor.is_control_plane else None
     was, wanted = before.version.text() if before else "", successor.version.text()
     step = unsupported_step([was], wanted) if _is_usable(was) and _is_usable(wanted) else None
-    return step[1] if step and step[0] == rule else ""
+    return sentences.advised(step[1], [safe(step[2])]) if step and step[0] == rule else ""
 
 
 def worker_skew(successor: Successor) -> Iterator[Finding]:

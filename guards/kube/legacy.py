@@ -7,10 +7,16 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, cast
 
 from guards.core.history import Dropped, Ended, Event, MachineChanged, Reported, State, Waiting
 from guards.core.lease_state import LastRun
+from guards.core.verdict import Decision, Finding, Result
+from guards.exits import Exit
+from guards.shared.hooks import Phase
+from guards.shared.remedies import Risk
+from guards.shared.rules import RuleId
+from guards.shared.text import clauses
 
 _BRAKE = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
 _COUNTS = re.compile(
@@ -23,6 +29,9 @@ _REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
 _FINDING = re.compile(r"\s*(.*) \[([\w-]+)\]")
 _EXIT = re.compile(r"exit (\d+): (.*)")
 _MORE = re.compile(r" and \d+ more$")
+_CITED = re.compile(r"(.+?) \[([\w-]+)\](?:; |\.?$)")
+_ADVICE = re.compile(r"(?i)(next|then|check|or|if|to|unless|repair first)\b|.*\b(kubectl|capi-rollout|argo|talosctl) ")
+_WAIVER = re.compile(r"add ([\w-]+/\S+) to preconditions\.waive")
 _PROVISIONING = ("waiting for infrastructure", "no node yet")
 
 
@@ -44,17 +53,62 @@ def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
     """
     if last.earlier:
         last = replace(last, earlier=last_run(last.earlier, stored["earlier"]))
-    if "commands" in stored:
+    if "commands" not in stored:
+        sentence, commands = split_commands(last.sentence)
+        last = replace(last, sentence=sentence, commands=commands)
+    if "causes" in stored or last.exit in (None, Exit.DONE):
         return last
-    sentence, commands = split_commands(last.sentence)
-    return replace(last, sentence=sentence, commands=commands)
+    result = with_causes(last.result)
+    return replace(last, causes=result.causes, label=result.label)
+
+
+def with_causes(result: Result) -> Result:
+    """Return a failure that was stored only as a message, with the causes that the message cites.
+
+    Its advice is dropped: nothing tells a command that the run offered from one that it quoted.
+    """
+    label = Decision.REFUSED.value if result.sentence.startswith("refused: ") else ""
+    message = result.sentence.removeprefix("refused: ")
+    cited = _CITED.findall(message) if result.exit is Exit.REFUSED else []
+    causes = [_cause(text, rule) for text, rule in cited if rule != "override"] or [_cause(message, "")]
+    return replace(result, causes=tuple(causes), label=label)
+
+
+def _cause(text: str, rule: str) -> Finding:
+    parts = clauses(text.removesuffix(".")) or [""]
+    parts = parts[: next((index for index, each in enumerate(parts) if index and _ADVICE.match(each)), len(parts))]
+    waiver = _WAIVER.search(text)
+    key = waiver[1] if waiver else Phase.AFTER_MACHINE.value if rule == "hook" and " stays open" in text else ""
+    gist = "" if waiver else parts[0] if rule else parts[0].partition(", waiting for ")[0]
+    return Finding(cast("RuleId", rule), "; ".join(parts), gist=gist, key=key)
+
+
+def rule_of(reason: str) -> str:
+    """Return the rule that the reason of a suspension cites, or ""."""
+    return found[2] if (found := _FINDING.fullmatch(reason)) else ""
 
 
 def memory(stored: Any) -> Any:
-    """Return the run state's JSON with the key `pins`, which release 0.1 wrote, copied to `pinned`."""
-    if isinstance(stored, dict) and "pins" in stored and "pinned" not in stored:
-        return {**stored, "pinned": stored["pins"]}
-    return stored
+    """Return the run state's JSON in today's form.
+
+    Release 0.1 wrote `pins` for `pinned`. Until waits had remedies, they had a command and advice in their reason.
+    """
+    if not isinstance(stored, dict):
+        return stored
+    if "pins" in stored and "pinned" not in stored:
+        stored = {**stored, "pinned": stored["pins"]}
+    return {**stored, "waits": list(map(_wait, stored["waits"]))} if isinstance(stored.get("waits"), list) else stored
+
+
+def _wait(stored: Any) -> Any:
+    if not isinstance(stored, dict) or not stored.get("command"):
+        return stored
+    if stored.get("rule") == "deadlock":  # the CLI lists the current remedies
+        return {**stored, "reason": str(stored.get("reason")).partition("; next: ")[0]}
+    remedy = {"text": "override the gate, which may destroy data", "loss": Risk.DATA}
+    if stored.get("rule") in ("approval", "suspended"):
+        remedy = {"text": "let the run continue", "loss": Risk.NOTHING}
+    return {**stored, "remedies": [{**remedy, "command": stored["command"]}]}
 
 
 def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tuple[list[Event], int]:

@@ -1,7 +1,7 @@
 """Build the `events` output parameter of a step's pod: a JSON array of bounded size, with one event per line."""
 
 import json
-from dataclasses import fields, replace
+from dataclasses import fields, is_dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -15,6 +15,7 @@ from guards.core.history import (
     Reported,
     Waiting,
 )
+from guards.core.verdict import storable
 from guards.output.timeline import Excerpt
 from guards.shared.text import all_or_none, cut, printable
 
@@ -33,6 +34,7 @@ Each type has its own space, so that a flood of one type cannot displace the oth
 """
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 COMMANDS_LIMIT = 32 * 1024
+CAUSES_LIMIT = 12 * 1024
 _RESERVED = 512
 """The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
 
@@ -69,12 +71,17 @@ def encode(event: Event) -> str:
     """Return the event as one JSON object, omitting the fields that have their default value."""
     if isinstance(event, Ended):
         event = replace(event, commands=all_or_none(event.commands, COMMANDS_LIMIT))
-    values = {each.name: value for each in fields(event) if (value := getattr(event, each.name)) != each.default}
-    plain = {name: _plain(value, TEXT_LIMITS.get(event.type, 253)) for name, value in values.items()}
+        event = replace(event, causes=storable(event.causes, CAUSES_LIMIT))
+    plain = _plain(event, TEXT_LIMITS.get(event.type, 253))
     return json.dumps({"type": event.type, **plain}, ensure_ascii=False, separators=(",", ":"))
 
 
 def _plain(value: Any, limit: int) -> Any:
+    if is_dataclass(value):
+        values = ((each, getattr(value, each.name)) for each in fields(value))
+        return {each.name: _plain(own, limit) for each, own in values if own != each.default}
+    if isinstance(value, tuple):
+        return [_plain(each, limit) for each in value]
     if isinstance(value, datetime):
         return f"{value.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
     return cut(printable(value, limit), limit) if isinstance(value, str) else value

@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import TextIO
 
 from guards.core.history import Ended, Event, Reported
-from guards.core.verdict import RULE, Finding, Result
-from guards.exits import RETRIED
+from guards.core.verdict import Finding, Result
+from guards.exits import RETRIED, Exit
 from guards.output import event_log
 from guards.output.timeline import OF_A_RETRIED_ATTEMPT, OF_A_RUN, Timeline
-from guards.shared import suspension
+from guards.shared import sentences, suspension
 from guards.shared.stages import display_name
 from guards.shared.text import printable
 
@@ -134,15 +134,19 @@ class Journal:
         with self._lock:
             if self._result is None:
                 self._result = result
-                mark = "ok" if result.exit == 0 else f"exit {int(result.exit)}"
-                line = self._note(now, f"{mark}: {result.text}")
-                rule = RULE.search(result.reason.rstrip("."))
-                counters = self._replaced, self._updated
-                event = Ended(now, int(result.exit), result.reason, result.commands, rule[1] if rule else "", *counters)
+                mark = "ok: " if result.exit == 0 else f"exit {int(result.exit)}: "
+                line = self._note(now, mark + result.text_within(LINE_LIMIT - len(mark)))
+                event = self._ended(now, result)
                 self._keep(event)
                 self._write_files(result)
                 self._emit(now, line, event)
             return self._result
+
+    def _ended(self, now: datetime, result: Result) -> Ended:
+        cited = result.causes if result.exit is Exit.REFUSED else ()  # a timeout cites rules only as context
+        rule = next((each.rule for each in reversed(cited) if each.rule), "")
+        message, counters = result.reason_within(event_log.TEXT_LIMITS[Ended.type]), (self._replaced, self._updated)
+        return Ended(now, int(result.exit), message, result.commands, rule, *counters, result.findings, result.label)
 
     def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
         """Log one line, and add `event` to the run's events if it is given. Do nothing once the step has ended.
@@ -150,8 +154,9 @@ class Journal:
         If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
         """
         if isinstance(text, Finding):
-            event = event or Reported(now, text.rule, text.text, text.subject)
-            text = f"  {text}"
+            said = sentences.advised(text.text, text.remedies, event_log.TEXT_LIMITS[Reported.type])
+            event = event or Reported(now, text.rule, said, text.subject)
+            text = f"  {sentences.message([text], LINE_LIMIT - 2)}"
         with self._lock:
             if self._result is None:
                 if event is not None:
@@ -218,7 +223,8 @@ def _suspension(result: Result) -> dict[str, str]:
     if (wait := result.suspension) is None:
         return {}
     duration = f"{math.ceil(result.resume_in.total_seconds())}s" if result.resume_in else suspension.INDEFINITE
-    reason, key = (re.sub(r"\{(?=\{)", "{ ", text) for text in (printable(str(wait.finding), LINE_LIMIT), wait.key))
+    said = printable(sentences.message([wait.finding], LINE_LIMIT), LINE_LIMIT)
+    reason, key = (re.sub(r"\{(?=\{)", "{ ", text) for text in (said, wait.suspension_key))
     title = display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}")
     return {suspension.SUSPEND: duration, suspension.REASON: reason, suspension.KEY: key, suspension.TITLE: title}
 

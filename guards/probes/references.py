@@ -13,6 +13,7 @@ from guards.kube.fields import is_deleting, items, mapping, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import Context
+from guards.shared.remedies import Remedy, safe
 from guards.shared.text import printable
 
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
@@ -50,8 +51,9 @@ def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome
     try:
         found = context.template(named)
     except NotServed as error:
-        message = f"the kind of {named} is not served ({error}); install its provider, or correct the reference in git"
-        return Outcome("missing-template", Status.FAILED, str(pool), named.name, message)
+        message = f"the kind of {named} is not served ({error})"
+        fix = safe(f"install the provider of {named.kind}, or correct the reference in git")
+        return Outcome("missing-template", Status.FAILED, str(pool), named.name, message, remedies=(fix,))
     except Unauthenticated:
         raise
     except Forbidden:
@@ -70,14 +72,21 @@ def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outc
     adapter = registry.of_provider(context.parameters.control_plane_provider)
     known = named.group != BOOTSTRAP or (adapter is not None and named.kind == adapter.bootstrap_template.name)
     fix = "check `infrastructure` in rollout.yaml, export and sync" if known else "grant that to check it"
-    message = f"{named}: listing {pluralized(named.kind)} in namespace {context.namespace} is forbidden; {fix}"
-    return Outcome("missing-template", Status.UNKNOWN if known else Status.SKIPPED, str(pool), named.name, message)
+    message = f"{named}: listing {pluralized(named.kind)} in namespace {context.namespace} is forbidden"
+    status = Status.UNKNOWN if known else Status.SKIPPED
+    return Outcome("missing-template", status, str(pool), named.name, message, remedies=(safe(fix),))
 
 
 def _missing_template(context: Context, pool: Pool, named: Reference, *, deleting: bool) -> Outcome:
     state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
-    message = f"{named} {state}, so no replacement can be created; create it, or correct the reference in git"
-    return Outcome("missing-template", Status.FAILED, str(pool), named.name, printable(message, 600))
+    message = f"{named} {state}, so no replacement can be created"
+    return Outcome(
+        "missing-template", Status.FAILED, str(pool), named.name, printable(message, 600), remedies=_create(named)
+    )
+
+
+def _create(missing: object) -> tuple[Remedy, ...]:
+    return (safe(f"create {printable(str(missing), 400)}, or correct the reference in git"),)
 
 
 def _secrets_in(config: Object) -> list[tuple[str, str]]:
@@ -115,5 +124,5 @@ def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outco
             return
         problem = f"has no key {printable(key, 253)}" if key and key not in keys else ""
     if problem:
-        message = f"{where} {problem}, so a replacement cannot start; create it, or correct the reference in git"
-        yield Outcome("missing-secret", Status.FAILED, str(pool), name, message)
+        message = f"{where} {problem}, so a replacement cannot start"
+        yield Outcome("missing-secret", Status.FAILED, str(pool), name, message, remedies=_create(where))

@@ -9,6 +9,7 @@ from guards.judge.successor import Means
 from guards.kube.capi.templates import machine_template
 from guards.probes.context import Context
 from guards.probes.successors import OF_THE_CONFIGURATION, outcomes, successor_of
+from guards.shared.remedies import safe
 from guards.talos.talosctl import Talosctl, Unavailable, session
 
 
@@ -27,6 +28,7 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
         successor = successor_of(context, pool, Means(talosctl=talosctl, live=True, kept=context.kept))
         if successor.uses_talos and successor.talos is None:
             named = machine_template(context.object_of(pool)).bootstrap
-            text = f"{named.kind} {named.name}: it does not exist; create it, or correct the reference in git"
-            yield Outcome("talos-config", Status.UNKNOWN, str(pool), named.name, text)
+            text = f"{named.kind} {named.name}: it does not exist"
+            fix = safe(f"create {named.kind} {named.name}, or correct the reference in git")
+            yield Outcome("talos-config", Status.UNKNOWN, str(pool), named.name, text, remedies=(fix,))
         yield from outcomes(pool, successor, OF_THE_CONFIGURATION)

@@ -12,6 +12,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from guards.probes.context import SECONDS, Context
 from guards.shared.cli_hints import cli_hint
+from guards.shared.remedies import safe
 from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
@@ -59,9 +60,14 @@ def _uncovered(context: Context) -> list[LastCopy] | str:
     if isinstance(volumes := from_workload(context, KUBECONFIGS, read_local_volumes), str):
         return volumes
     covered = {claim for system in found for claim in system.covered}
-    fix = "move its data, or add the entry for its storage system and connect again (docs/storage.md)"
+    fix = "move the data of {}, or add the entry for its storage system and connect again (docs/storage.md)"
     return [
-        LastCopy(node, claim, f"claim {claim} is on a disk of Node {node}, and no storage entry covers it; {fix}")
+        LastCopy(
+            node,
+            claim,
+            f"claim {claim} is on a disk of Node {node}, and no storage entry covers it",
+            (safe(fix.format(claim)),),
+        )
         for node, claim in ((each.node, each.volume.claim) for each in volumes)
         if claim not in covered
     ]
@@ -70,9 +76,10 @@ def _uncovered(context: Context) -> list[LastCopy] | str:
 def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCopy] | str) -> Iterator[Outcome]:
     if isinstance(found, str):
         connect = cli_hint("connect", context.snapshot.cluster.name, context.namespace)
-        text = f"the volumes cannot be read: {printable(found, 400)}; if access is missing, run: {connect}"
-        yield Outcome(rule, Status.UNKNOWN, str(pool), pool.name, text)
+        text = f"the volumes cannot be read: {printable(found, 400)}"
+        fix = safe("if access is missing, connect the cluster", connect)
+        yield Outcome(rule, Status.UNKNOWN, str(pool), pool.name, text, remedies=(fix,))
         return
     for machine in living(context.snapshot.machines_in(pool)):
-        own = (each for each in found if each.node == machine.node)
-        yield from (Outcome(rule, Status.FAILED, str(pool), each.name, each.text, machine.name) for each in own)
+        for each in (each for each in found if each.node == machine.node):
+            yield Outcome(rule, Status.FAILED, str(pool), each.name, each.text, machine.name, remedies=each.remedies)

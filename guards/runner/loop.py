@@ -195,14 +195,15 @@ def supervise(
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:
     """Store the verdict that ends a step, notify, and return its result."""
-    sentence = verdict.sentence + session.summary_of_acts()
-    result = Result(Exit(verdict.exit or Exit.DONE), sentence, seen_at=poll.now, commands=verdict.commands)
+    code = Exit(verdict.exit or Exit.DONE)
+    result = Result(code, verdict.sentence, seen_at=poll.now, commands=verdict.commands, causes=verdict.causes)
+    result = result.noting(session.summary_of_acts())
     if wait := verdict.suspension:
         poll = notifier.before_suspension(poll, verdict) if notifier else poll
         session.suspend(poll, wait)
         left = wait.until - poll.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=left)
-    result = replace(result, sentence=sentence + session.finish(poll, result))
+    result = result.noting(session.finish(poll, result))
     if notifier is not None:
         notifier.end(poll, result)
     return result

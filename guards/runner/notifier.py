@@ -192,5 +192,5 @@ def tell_end(
         why_not = receiver.send(replace(message, repeat=repeat and not arrived))
         arrived, repeat = arrived or why_not is None, True
         if (arrived and not keep_sending) or clock.now() >= until:
-            return "" if arrived else f"; notification not sent: {why_not}"
+            return "" if arrived else f"notification not sent: {why_not}"
         clock.wait(AT_THE_END)

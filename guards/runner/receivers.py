@@ -9,11 +9,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from datetime import timedelta
+from functools import partial
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
 from guards.core.rollout.messages.notifications import Event, Message
 from guards.parameters import Notify
+from guards.shared import sentences
+from guards.shared.remedies import (
+    as_json,
+)
 from guards.shared.text import cut, split_login
 
 NTFY_LIMIT = 4_095
@@ -61,7 +66,7 @@ def _ntfy(url: str, message: Message) -> Request:
         "priority": 5 if message.urgent else 2 if message.event is Event.HELD else 3,
     }
     for limit in range(NTFY_LIMIT, 0, -64):
-        body["message"] = _with_commands(message.text, message, limit)
+        body["message"] = _laid_out(message, limit)
         if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
             break
     return Request(urlunsplit(parts._replace(path="/")), body)
@@ -76,17 +81,16 @@ def _slack(url: str, message: Message) -> Request:
     def escaped(text: str) -> str:
         return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
 
-    commands = "".join(f"\n```{escaped(command)}```" for command in message.commands)
-    return Request(url, {"text": f"*{escaped(_title(message))}*\n{escaped(message.text)}{commands}"})
+    text = _laid_out(message, plain=escaped, code=lambda command: f"```{escaped(command)}```")
+    return Request(url, {"text": f"*{escaped(_title(message))}*\n{text}"})
 
 
 def _discord(url: str, message: Message) -> Request:
     """Build a Discord request, with Markdown escaped and mentions disabled."""
-    plain = re.sub(r"([\\*_~`|<>\[\]#])", r"\\\1", message.text)
-    commands = "".join(f"\n```sh\n{command}\n```" for command in message.commands)
+    plain = partial(re.sub, r"([\\*_~`|<>\[\]#])", r"\\\1")
     embed = {
         "title": _title(message)[:256],
-        "description": (plain[: max(0, DISCORD_LIMIT - len(commands))] + commands)[:DISCORD_LIMIT],
+        "description": _laid_out(message, DISCORD_LIMIT, plain, lambda command: f"```sh\n{command}\n```"),
         "color": 0xD73A49 if message.urgent else 0x2DA44E,
     }
     parts = urlsplit(url)
@@ -97,7 +101,8 @@ def _discord(url: str, message: Message) -> Request:
 
 def _webhook(url: str, message: Message) -> Request:
     """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
-    return Request(url, {**asdict(message), "at": message.at.isoformat()})
+    body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice")}
+    return Request(url, {**body, "at": message.at.isoformat(), "remedies": list(map(as_json, message.remedies))})
 
 
 def _alertmanager(url: str, message: Message) -> Request:
@@ -111,7 +116,7 @@ def _alertmanager(url: str, message: Message) -> Request:
             "cluster": cluster,
             "id": message.id,
         },
-        "annotations": {"summary": _title(message), "description": _with_commands(message.text, message)},
+        "annotations": {"summary": _title(message), "description": _laid_out(message)},
         "startsAt": message.at.isoformat(),
         "endsAt": (message.at + FIRING[message.urgent]).isoformat(),
     }
@@ -131,10 +136,24 @@ def _title(message: Message) -> str:
     return f"{message.title} (again)" if message.repeat else message.title
 
 
-def _with_commands(text: str, message: Message, limit: int = 1 << 20) -> str:
-    """Return the text followed by one command per line, in at most `limit` bytes. The text is truncated first."""
-    commands = "".join(f"\n{command}" for command in message.commands)
-    return cut(cut(text, max(3, limit - len(commands.encode()))) + commands, limit)
+def _laid_out(
+    message: Message, limit: int = 1 << 20, plain: Callable[[str], str] = str, code: Callable[[str], str] = str
+) -> str:
+    """Return the cause, then a line for each instruction and each command, in at most `limit` bytes.
+
+    The cause is shortened first. If that is not enough, the most destructive remedies are left out whole.
+    """
+    cause, advice = plain(message.cause or message.text), ""
+    for words, remedy in sentences.introduced(message.advice):
+        lines = ""
+        for index, (text, commands) in enumerate(sentences.instructions(remedy)):
+            said = text if index else words + text
+            lines += f"\n{plain(said[0].upper() + said[1:])}{':' if commands else '.'}"
+            lines += "".join(f"\n{code(command)}" for command in commands)
+        if len((advice + lines).encode()) > limit - min(len(cause.encode()), limit // 8):
+            break
+        advice += lines
+    return cut(cause, max(3, limit - len(advice.encode()))) + advice
 
 
 def _signed(key: str, body: Any, message: Message) -> dict[str, str]:

@@ -71,7 +71,7 @@ class Remediator:
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
             return self._disabled(poll, verdict, why_not)
         if verdict.exit is Exit.TIMED_OUT and self._against:
-            return poll, replace(verdict, sentence=f"{verdict.sentence} {_listed(self._against)}")
+            return poll, verdict.adding(*self._against)
         watched = suspects(poll.snapshot, self.step)
         if verdict.exit is not None or not (watched or open_act(self.session.fence.ledger)):
             self._against = ()
@@ -86,7 +86,7 @@ class Remediator:
             findings = (finding,)
         self._against = findings
         if advice.exhausted:
-            return poll, replace(verdict, exit=Exit.REFUSED, sentence=f"{self.step}: {_listed(findings)}")
+            return poll, verdict.failing(Exit.REFUSED, replace(findings[0], subject=str(self.step)), *findings[1:])
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
 
     def _disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
@@ -99,7 +99,7 @@ class Remediator:
         poll = replace(poll, memory=note_answers(poll.memory, unasked, (), poll.now))
         finding = Finding("credential", f"remediation is disabled: {why}")
         if verdict.exit is not None:
-            return poll, replace(verdict, sentence=f"{verdict.sentence.removesuffix('.')}; {finding}")
+            return poll, verdict.adding(finding)
         self._settle(poll, unasked)
         return poll, replace(verdict, findings=(*verdict.findings, finding))
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.checkpoint import lasting_part, resumed, same, suspended
-from guards.core.lease_state import LastRun, LeaseState, is_under_way, pruned, unseen, with_history
+from guards.core.lease_state import LastRun, LeaseState, ended_as, is_under_way, pruned, unseen, with_history
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.rules.spec_changes import supervised
@@ -22,7 +22,6 @@ from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.durations import format_duration
-from guards.shared.text import all_or_none
 
 GONE_LOOKS = 3
 GONE_PERIOD = timedelta(seconds=30)
@@ -33,12 +32,6 @@ it.
 """
 OUTCOME_TIMEOUT = timedelta(minutes=2)
 """The time for which storing the run's result is retried, because the next run depends on it."""
-LONGEST_SENTENCE = 4_000
-"""The maximum number of characters of the status message that are stored."""
-LONGEST_COMMANDS = 8_000
-"""The size limit in bytes for the suggested commands that pause the rollout, which are stored in the Lease with the
-run's result.
-"""
 OUTCOME_RETRY = 5.0
 """The seconds between attempts to store the run's result."""
 
@@ -70,13 +63,9 @@ class LeaseSession:
         return None if self.fence.held else (self.fence.lost or self._last_line or "the Lease is not held")
 
     def summary_of_acts(self) -> str:
-        """Return text such as `; this run did: ...` that lists this run's reboots and deletes, to append to its status
-        message.
-
-        Empty if there were none.
-        """
+        """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
         acts = [str(act) for act in self.fence.ledger.acts if act.run == self.parameters.workflow_uid]
-        return f"; this run did: {', '.join(acts)}" if acts else ""
+        return f"this run did: {', '.join(acts)}" if acts else ""
 
     def take_up(self) -> None:
         """Reacquire the Lease for a run that is already in progress. This must be called before `begin`.
@@ -125,7 +114,7 @@ class LeaseSession:
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.
 
-        Return a status message suffix if that failed, otherwise an empty string.
+        Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
         return self._store_last(replace(self.ledger(poll), outcome=self._outcome(poll, result)))
@@ -145,7 +134,7 @@ class LeaseSession:
                 return ""
             if self._clock.now() >= until:
                 tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
-                return f"; this outcome could not be stored in the Lease {tried}: the next run will not see it"
+                return f"this outcome could not be stored in the Lease {tried}: the next run will not see it"
             self._clock.wait(OUTCOME_RETRY)
         return ""
 
@@ -189,17 +178,16 @@ class LeaseSession:
         Its exit code is None until a step fails or the last step finishes.
         """
         is_last = poll.scopes_with_pools[-1:] == (self.step,)
-        ended = result if result and (result.exit is not Exit.DONE or is_last) else None
-        return LastRun(
+        last = LastRun(
             run=self.parameters.workflow_uid,
             workflow=self.parameters.workflow_name,
             generations=supervised(poll),
-            exit=None if ended is None else int(ended.exit),
-            sentence="it did not say how it ended" if ended is None else ended.reason[:LONGEST_SENTENCE],
-            commands=() if ended is None else all_or_none(ended.commands, LONGEST_COMMANDS),
+            exit=None,
+            sentence="it did not say how it ended",
             at=self._clock.now(),
             earlier=unseen(self.fence.ledger.outcome, self.parameters.workflow_uid, [pool.uid for pool in poll.pools]),
         )
+        return ended_as(last, result) if result and (result.exit is not Exit.DONE or is_last) else last
 
     def _acquire(self) -> None:
         if self.fence.held or self.fence.lost:
@@ -257,9 +245,7 @@ def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, re
     """
     last = None
     if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
-        run, name = parameters.workflow_uid, parameters.workflow_name
-        sentence, commands = result.reason[:LONGEST_SENTENCE], all_or_none(result.commands, LONGEST_COMMANDS)
-        last = LastRun(run, name, {}, int(result.exit), sentence, clock.now(), commands=commands)
+        last = ended_as(LastRun(parameters.workflow_uid, parameters.workflow_name, {}, None, "", clock.now()), result)
     until = clock.now() + OUTCOME_TIMEOUT
     while True:
         try:
@@ -268,7 +254,7 @@ def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, re
             return ""
         except KubeError as error:
             if clock.now() >= until or not isinstance(error, Unreachable | Conflict):
-                return f"; the Lease could not be released: {error}"
+                return f"the Lease could not be released: {error}"
         else:
             return ""
         clock.wait(OUTCOME_RETRY)

@@ -52,7 +52,7 @@ def valid_waiver(text: str) -> str:
 
 
 def how_to_waive(rule: str, name: str) -> str:
-    """Return instructions for waiving an unmet precondition, to append to its message."""
+    """Return instructions for waiving an unmet precondition."""
     return f"to waive it, add {rule}/{name} to preconditions.waive, export and sync"
 
 

@@ -15,6 +15,28 @@ class Risk(StrEnum):
     """It can destroy the last copy of some data, or its loss is unknown."""
     QUORUM = "quorum"
 
+    @classmethod
+    def _missing_(cls, _value: object) -> "Risk":
+        return cls.DATA  # a later release has stored it
+
+
+class Purpose(StrEnum):
+    """The kind of action that a remedy is. The values are stored."""
+
+    FIX = "fix"
+    INSPECT = "inspect"
+    """It only reads."""
+    BRAKE = "brake"
+    """It stops further removals, so it is safe even while etcd has no quorum."""
+    RUN = "run"
+    """Its last step starts a run."""
+    RERUN = "rerun"
+    """It starts a run once the other remedies have removed the cause. It follows them, and is no alternative."""
+
+    @classmethod
+    def _missing_(cls, _value: object) -> "Purpose":
+        return cls.FIX
+
 
 @dataclass(frozen=True, slots=True)
 class Step:
@@ -26,19 +48,70 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """One way out of a finding. Several remedies of a finding are alternatives."""
+    """One way out of a finding. Several remedies of a finding are alternatives.
+
+    It is shown apart from its finding, so its text names the object.
+    """
 
     text: str
-    command: str
-    loss: Risk
+    command: str = ""
+    loss: Risk = Risk.DATA
     first: tuple[Step, ...] = ()
     """The steps that must come before this one, in order."""
+    purpose: Purpose = Purpose.FIX
 
     @property
     def steps(self) -> tuple[Step, ...]:
         return (*self.first, Step(self.text, self.command))
 
+    @property
+    def commands(self) -> tuple[str, ...]:
+        return tuple(step.command for step in self.steps if step.command)
+
+    @property
+    def is_last_resort(self) -> bool:
+        return self.loss in (Risk.DATA, Risk.QUORUM)
+
+    @property
+    def only_starts_a_run(self) -> bool:
+        return self.purpose in (Purpose.RUN, Purpose.RERUN) and not self.first
+
+
+def safe(text: str, command: str = "", *first: Step) -> Remedy:
+    """Return a remedy that loses nothing."""
+    return Remedy(text, command, Risk.NOTHING, first)
+
+
+def inspection(text: str, command: str) -> Remedy:
+    return Remedy(text, command, Risk.NOTHING, purpose=Purpose.INSPECT)
+
+
+def new_run(command: str, *first: Step, text: str = "start a run", loss: Risk = Risk.NOTHING) -> Remedy:
+    """Return a remedy that starts a run after the steps `first`."""
+    return Remedy(text, command, loss, first, Purpose.RUN)
+
+
+def rerun(command: str, text: str = "start a run") -> Remedy:
+    """Return the run to start after the other remedies."""
+    return Remedy(text, command, Risk.NOTHING, purpose=Purpose.RERUN)
+
+
+def several(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) -> Remedy:
+    """Return a remedy that loses nothing, and takes all of these commands. There must be at least one."""
+    *first, last = commands
+    return Remedy(text, last, Risk.NOTHING, tuple(Step(text, command) for command in first), purpose)
+
 
 def by_loss(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
-    """Return the remedies without repetitions, the least destructive first. Equal losses keep their order."""
-    return tuple(sorted(dict.fromkeys(remedies), key=lambda remedy: list(Risk).index(remedy.loss)))
+    """Return the remedies without repetitions, the least destructive first.
+
+    Equal losses keep their order, except that a rerun follows the remedies that it depends on.
+    """
+    risks = list(Risk)
+    return tuple(sorted(dict.fromkeys(remedies), key=lambda one: (risks.index(one.loss), one.purpose is Purpose.RERUN)))
+
+
+def as_json(remedy: Remedy) -> dict[str, object]:
+    """Return the form in which `-o json` and webhooks show a remedy."""
+    first = [{"text": step.text, "command": step.command} for step in remedy.first]
+    return {"text": remedy.text, "command": remedy.command, "loss": remedy.loss.value, "first": first}

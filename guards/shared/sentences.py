@@ -1,20 +1,129 @@
-"""Turn causes and remedies into sentences. These are for people: no code may read them."""
+"""Turn causes and remedies into sentences. These are for people: no code may read them.
 
-from collections.abc import Iterable
+A `limit` is in bytes. To meet it, causes are shortened and whole remedies are left out, because half a command is a
+different command.
+"""
 
-from guards.shared.remedies import Remedy, Step, by_loss
+import sys
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import groupby
+from typing import Protocol
+
+from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
+from guards.shared.remedies import Purpose, Remedy, Risk, by_loss
+from guards.shared.text import cut
+
+UNLIMITED = sys.maxsize
+_MORE = "; `explain` lists more remedies"
 
 
-def advised(cause: str, remedies: Iterable[Remedy]) -> str:
+class Cause(Protocol):
+    """What the sentences need of a finding."""
+
+    @property
+    def rule(self) -> str: ...
+    @property
+    def subject(self) -> str: ...
+    @property
+    def text(self) -> str: ...
+    @property
+    def remedies(self) -> tuple[Remedy, ...]: ...
+
+
+def advised(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
     """Return the cause and its remedies as one line, the least destructive remedy first."""
-    ways = "; or ".join(map(instruction, by_loss(remedies)))
-    return "; ".join(filter(None, (cause, ways and f"next: {ways}")))
+    return _fitted(cause, [tuple(remedies)], limit)
 
 
-def instruction(remedy: Remedy) -> str:
-    """Return the steps of one remedy as one line."""
-    return "; then ".join(map(_step, remedy.steps))
+def cited(cause: Cause) -> str:
+    """Return a finding's subject, text and rule, without its remedies."""
+    return _about(cause) + _tag(cause)
 
 
-def _step(step: Step) -> str:
-    return ": ".join(filter(None, (step.text, step.command)))
+def message(causes: Sequence[Cause], limit: int = UNLIMITED) -> str:
+    """Return the causes as one line, followed once by all their remedies."""
+    if len(causes) == 1:
+        return advised(_about(causes[0]), causes[0].remedies, limit - len(_tag(causes[0]))) + _tag(causes[0])
+    return _fitted("; ".join(map(cited, causes)), [cause.remedies for cause in causes], limit)
+
+
+def failure(causes: Sequence[Cause], label: str = "", limit: int = UNLIMITED) -> str:
+    """Return the status message of a step that fails. No full stop follows advice, which may end with a command."""
+    start = f"{label}: " if label else ""
+    text = message(causes, limit - len(start) - 1)
+    return start + (text if any(cause.remedies for cause in causes) else f"{text.removesuffix('.')}.")
+
+
+def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
+    """Return a finding as a text that can be wrapped, and the commands that it refers to, for lines of their own."""
+    commands = tuple(dict.fromkeys(command for remedy in by_loss(cause.remedies) for command in remedy.commands))
+
+    def reference(command: str) -> str:
+        return f"command {commands.index(command) + 1} below" if len(commands) > 1 else "the command below"
+
+    return _about(cause) + "".join(_advice([cause.remedies], reference)), commands
+
+
+def instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield the text and the commands of each step. Consecutive steps with one text are shown as one."""
+    for index, (text, steps) in enumerate(groupby(remedy.steps, key=lambda step: step.text)):
+        yield f"then {text}" if index else text, tuple(step.command for step in steps if step.command)
+
+
+def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
+    """Yield the remedies of several findings by loss, each with the words that relate it to the one before."""
+    before: Remedy | None = None
+    for remedy in by_loss(remedy for group in groups for remedy in group):
+        if before is None:
+            words = "next: "
+        elif remedy.purpose is Purpose.RERUN:
+            words = "then "
+        elif remedy.loss is not Risk.NOTHING or any(before in group and remedy in group for group in groups):
+            words = "or "
+        else:
+            words = "also "  # it is for another finding
+        if remedy.is_last_resort and not (before and before.is_last_resort):
+            words += "as a last resort, "
+        yield words, remedy
+        before = remedy
+
+
+def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:
+    """Return the end of a status message that has the commands which pause the rollout. Empty if there are none."""
+    if not commands:
+        return ""
+    cluster = " and false in place of true" if any(PAUSE_CLUSTER in each for each in commands) else ""
+    text = (
+        f". Brake: {'; '.join(commands)} (release with {PAUSED_ANNOTATION}- in place of {PAUSED_ANNOTATION}=true"
+        f"{cluster}; while paused no replacement is created)."
+    )
+    return text if _size(text) <= limit else ". Brake: `explain` lists the commands."  # a part would not be enough
+
+
+def _fitted(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
+    parts = list(_advice(groups, str))
+    room = limit - min(_size(cause), limit // 3)
+    if _size("".join(parts)) > room:
+        while parts and _size("".join(parts) + _MORE) > room:
+            parts.pop()
+        parts += [_MORE] if parts else []
+    advice = "".join(parts)
+    return cut(cause, limit - _size(advice)) + advice
+
+
+def _advice(groups: Sequence[Sequence[Remedy]], show: Callable[[str], str]) -> Iterator[str]:
+    for words, remedy in introduced(groups):
+        steps = (": ".join(filter(None, (text, "; ".join(map(show, typed))))) for text, typed in instructions(remedy))
+        yield f"; {words}{'; '.join(steps)}"
+
+
+def _about(cause: Cause) -> str:
+    return ": ".join(filter(None, (cause.subject, cause.text)))
+
+
+def _tag(cause: Cause) -> str:
+    return f" [{cause.rule}]" if cause.rule else ""
+
+
+def _size(text: str) -> int:
+    return len(text.encode())

@@ -21,6 +21,8 @@ SUSPEND, REASON, KEY, TITLE = OUTPUTS = ("suspend", "reason", "key", "title")
 `suspend` is empty for no suspension, `indefinite` to wait until a person resumes the run, or a duration. `title` is the
 name under which the suspension appears in the Argo UI.
 """
+RULE_KEY = "rule="
+"""What precedes the rule's ID in the `key` of a suspension that has a duration."""
 INDEFINITE = "indefinite"
 RELEASED = "released"
 """The name of the output parameter with which the `wait` step cancels a pending request for approval.

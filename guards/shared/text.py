@@ -1,7 +1,10 @@
 """Sanitizing and truncation of external text (names, conditions, responses) for terminals, logs and the Argo UI."""
 
 import base64
+import re
 from urllib.parse import unquote, urlsplit
+
+_PIECE = re.compile(r"""(?<!\w)'[^']*'|"[^"]*"|[()]|; |\. (?=[A-Z])""")
 
 
 def printable(text: str, limit: int) -> str:
@@ -14,6 +17,17 @@ def cut(text: str, limit: int) -> str:
     """Truncate the text to at most `limit` bytes of UTF-8."""
     raw = text.encode()
     return text if len(raw) <= limit else raw[: limit - 3].decode(errors="ignore") + "…"
+
+
+def clauses(text: str) -> list[str]:
+    """Split a text into lines at its semicolons and full stops, except inside quotations and parentheses."""
+    found, start, depth = [], 0, 0
+    for piece in _PIECE.finditer(text):
+        depth = max(0, depth + (piece[0] == "(") - (piece[0] == ")"))
+        if piece[0] in ("; ", ". ") and not depth:
+            found.append(text[start : piece.start()])
+            start = piece.end()
+    return [each for each in (*found, text[start:]) if each]
 
 
 def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:

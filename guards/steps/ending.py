@@ -1,7 +1,5 @@
 """The steps that end a run: `conclude` and `report`."""
 
-from dataclasses import replace
-
 from guards.core.lease_state import LeaseState, figures
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
@@ -30,7 +28,7 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     """
     cluster, clock = environment.cluster, environment.clock
     result = result_of_run(cluster, clock, parameters)
-    failed = revoke_all(cluster, clock, parameters, result.sentence) if parameters.enforce else ""
+    failed = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     nodes = nodes_by_id(workflow)
     have_run = any(each.phase is Phase.AFTER_ROLLOUT for each in hook_runs(nodes, parameters.workflow_name))
@@ -44,7 +42,7 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
         "outcome": "superseded" if result.decision is Decision.SUPERSEDED else outcome,
     }
     environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values), step_values(parameters.storage, {}))})
-    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}{failed}")
+    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}").noting(failed)
 
 
 def run_report(environment: Environment, parameters: Parameters) -> Result:
@@ -54,18 +52,16 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     run need not wait.
     """
     result = result_of_run(environment.cluster, environment.clock, parameters)
-    failed = ""
-    if parameters.enforce:
-        failed = revoke_all(environment.cluster, environment.clock, parameters, result.sentence)
+    failed = [revoke_all(environment.cluster, environment.clock, parameters, result)] if parameters.enforce else []
     if result.exit is not Exit.USAGE:
         _recall(environment, parameters)
         announce_end(environment.cluster, environment.clock, parameters, result)
-    failed += release(environment.cluster, environment.clock, parameters, result)
+    failed.append(release(environment.cluster, environment.clock, parameters, result))
     ledger = _kept(environment, parameters)
     environment.journal.count(figures(ledger or LeaseState(), parameters.workflow_uid))
     if environment.receiver is not None:
-        failed += tell_end(environment.clock, environment.receiver, parameters, result, ledger)
-    return replace(result, sentence=result.sentence + failed)
+        failed.append(tell_end(environment.clock, environment.receiver, parameters, result, ledger))
+    return result.noting(*failed)
 
 
 def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None:

@@ -1,5 +1,6 @@
 """The `preflight` step, which decides whether a run may begin."""
 
+from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
@@ -55,7 +56,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
             return _with_live_gate(environment, poll, result)
         if why := cannot_judge(poll):
-            return Result(Exit.TIMED_OUT, why, Decision.REFUSED)
+            return replace(Result.failed(Exit.TIMED_OUT, why), decision=Decision.REFUSED)
         environment.journal.say(poll.now, f"{awaited}: polling again")
         poller.wait(POLL_AGAIN)
         poll = advance(poll.memory, poller.poll(), parameters)

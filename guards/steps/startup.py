@@ -8,7 +8,6 @@ from guards.core.lease_state import LeaseState, has_ended
 from guards.core.model import Snapshot
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Result
-from guards.exits import Exit
 from guards.kube.access import CLUSTER, READ, WORKFLOW, Kind
 from guards.kube.api.permissions import (
     is_unlisted,
@@ -142,4 +141,4 @@ def stored_result(environment: Environment, parameters: Parameters, step: str, l
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     again = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
-    return Result(Exit(last.exit), last.sentence, commands=last.commands) if again else None
+    return last.result if again else None

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from importlib import import_module
 
 from guards.kube.api.client import Client
+from guards.shared.remedies import Remedy
 from guards.shared.storage import Entry
 
 
@@ -15,7 +16,8 @@ class LastCopy:
     name: str
     """The name by which it is waived: `NAMESPACE/CLAIM` if it has a claim."""
     text: str
-    """The object, the cause and the next command. It stays the same while the cause lasts."""
+    """The object and the cause. It stays the same while the cause lasts."""
+    remedies: tuple[Remedy, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

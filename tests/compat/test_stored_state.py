@@ -164,7 +164,7 @@ def test_lease_written_by_an_earlier_release_still_shows_that_a_suspended_run_aw
         "TalosControlPlane cp: cp-4 has the new spec (v1.35.0)",
         None, True, f"57af4265fbd2:{CP}", "TalosControlPlane cp", "cp-2",
     )]  # fmt: skip
-    assert memory.waits[0].command.endswith("--spec 57af4265fbd2")
+    assert memory.waits[0].remedies[0].command.endswith("--spec 57af4265fbd2")
     assert values(memory, "suspensions suspended_until") == (1, at("00:17:26", day=19))
     assert values(memory, "started_at waiting_since waited") == (at("00:00:03"), at("00:02:31"), *seconds(125))
     assert values(memory, "cluster_uid unconfirmed replaced most_down sizes") == (CLUSTER, {CP, W}, 1, 1, {CP: 3, W: 2})

@@ -104,13 +104,20 @@ def approve(
     """
     from guards.shared.text import printable
     from workflows.gate import approval
+    from workflows.live.insight import whole
     from workflows.terminal.person import whoami
 
     where = which.target()
     with which.connected() as client:
-        asked = approval.approve(client, reader(client, where).poll(), spec, whoami())
-    shown = printable(asked.reason.partition("; to continue")[0], 2_000)
-    _print([shown, f"approved spec {asked.spec}; the run continues"])
+        now = reader(client, where).poll()
+        asked = approval.approve(client, now, spec, whoami())
+    waits = [each for each in now.poll.memory.waits if each.rule == "approval" and each.key == asked.key]
+    _print(
+        [
+            *(printable(whole(each.finding), 2_000) for each in waits[:1]),
+            f"approved spec {asked.spec}; the run continues",
+        ]
+    )
 
 
 @contextmanager

@@ -110,5 +110,5 @@ def _next_removal(poll: Poll, turn: Turn) -> NextRemoval:
         machines=tuple(m.name for removal in turn.allowed or turn.removals for m in removal.machines),
         state=admission(poll.snapshot, turn.pool),
         rule=hold.rule if hold else "",
-        reason=hold.text if hold else "",
+        reason=hold.advised if hold else "",
     )

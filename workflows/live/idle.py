@@ -1,7 +1,10 @@
 """The notices about a rollout that nothing moves: a deadlock, a failed run, a refusal, or no run at all."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
+from guards.core.explain.overdue import as_stored, closing
+from guards.core.explain.remedies import remedies
+from guards.core.gate.commands import DOCTOR
 from guards.core.gate.conditions.records import is_guarded
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll, is_available
@@ -9,13 +12,14 @@ from guards.core.replacements import Replacement
 from guards.core.rollout.rules.budget import violations
 from guards.core.rollout.rules.deadlock import IDLE
 from guards.core.rollout.rules.requirements import configuration
-from guards.core.verdict import Finding
+from guards.core.verdict import Decision, Finding
 from guards.core.wording import few
 from guards.exits import Exit
+from guards.shared.remedies import Purpose, Remedy, Risk, inspection, rerun, safe
 from guards.shared.text import printable
-from workflows.live.advice import HEADLINES, cause_and_steps, clauses, remedy_steps, split_commands
+from workflows.live.advice import HEADLINES
 from workflows.live.gate import Admission, admission, is_gated
-from workflows.live.insight import Insight, Level, Step, ours
+from workflows.live.insight import Insight, Level, notice, ours, whole
 from workflows.live.last_failure import Failure, last_failure
 from workflows.live.next_run import (
     about_runs,
@@ -26,17 +30,23 @@ from workflows.live.next_run import (
     unacknowledged,
 )
 from workflows.live.quorum import lost_quorum
-from workflows.live.replacements import as_stored, closing_steps, describe, replacements_of
+from workflows.live.replacements import describe, replacements_of
 from workflows.live.situation import Situation
 
 NOT_YET = "Do not submit a run before the cause is fixed: it would be refused."
 
 
+def not_yet(now: Situation, ways: Iterable[Remedy] = ()) -> tuple[str, ...]:
+    """Return the warning against another run, unless one is active or is itself a remedy."""
+    return () if now.live or any(each.purpose is Purpose.RUN and not each.first for each in ways) else (NOT_YET,)
+
+
 def deadlocked(now: Situation) -> Iterator[Insight]:
     """Warn of the deadlock that the active run reports, or that a new run would."""
-    stored = [clauses(each.reason)[0] for each in now.poll.memory.waits if each.rule == "deadlock"]
+    stored = [each for each in now.poll.memory.waits if each.rule == "deadlock"]
     if stored or (now.live is None and _would_deadlock(now)):
-        why = stored[0] if stored else "nothing is in progress that could end its hold"
+        why = stored[0].reason if stored else "nothing is in progress that could end its hold"
+        ways = (*remedies(now.in_run_scope), *(remedy for each in stored for remedy in each.remedies))
         yield Insight(
             level=Level.WARNING,
             rule="deadlock",
@@ -44,8 +54,8 @@ def deadlocked(now: Situation) -> Iterator[Insight]:
             impact="Waiting does not end this. To list the remedies:",
             commands=(about_runs("explain", now),),
             headline=f"The rollout is deadlocked{_unavailable(now.poll) or ' and needs an operator'}",
-            steps=remedy_steps(now.in_run_scope) or (Step("Look for the cause", (ours("status", now.poll.snapshot),)),),
-            avoid="Do not wait for it to end by itself.",
+            remedies=ways or (inspection("look for the cause", ours("status", now.poll.snapshot)),),
+            avoid=("Do not wait for it to end by itself.",),
         )
 
 
@@ -62,7 +72,7 @@ def failed_run(now: Situation) -> Iterator[Insight]:
     if (failure := last_failure(now)) is None:
         return
     stopped = failure.exit == Exit.INTERRUPTED
-    verb = "was stopped" if stopped else "was refused" if failure.message.startswith("refused: ") else "failed"
+    verb = "was stopped" if stopped else "was refused" if failure.result.label == Decision.REFUSED else "failed"
     causes = tuple(printable(each, 500) for each in failure.causes[:3])
     rule = "last-run" if unacknowledged(now) and not failure.needs_commit else next(iter(failure.rules), "last-run")
     yield Insight(
@@ -73,8 +83,8 @@ def failed_run(now: Situation) -> Iterator[Insight]:
         commands=(_look_into(now, failure),),
         headline=f"The last run {verb}{_gist(now.poll, failure)}",
         details=(f"Run {failure.run} {verb} at {failure.at:%Y-%m-%d %H:%M} UTC", *causes),
-        steps=() if stopped else _after_a_failure(now, failure),
-        avoid=NOT_YET if failure.needs_commit else "",
+        remedies=() if stopped else _after_a_failure(now, failure),
+        avoid=(NOT_YET,) if failure.needs_commit else (),
     )
 
 
@@ -102,18 +112,22 @@ def _look_into(now: Situation, failure: Failure) -> str:
     if failure.needs_commit:
         return about_runs("plan", now)
     if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
-        return "capi-rollout doctor"
+        return DOCTOR
     return f"argo logs -n {now.namespace} {failure.run}" if now.run else about_runs("runs", now)
 
 
-def _after_a_failure(now: Situation, failure: Failure) -> tuple[Step, ...]:
-    look = (_look_into(now, failure),)
+def _after_a_failure(now: Situation, failure: Failure) -> tuple[Remedy, ...]:
+    """Return the run's own remedies, after the current ones for the machines. A run of an earlier release has none."""
+    own, look = failure.remedies(now.poll), _look_into(now, failure)
+    if not can_submit(now):
+        own = tuple(each for each in own if each.purpose is not Purpose.RERUN)
     if failure.needs_commit:
-        return Step("Correct or revert the change in git, and sync it"), Step("Then check that a run can start", look)
+        check = Remedy("check that a run can start", look, Risk.NOTHING, purpose=Purpose.RERUN)
+        return (*(own or [safe("correct or revert the change in git, and sync it")]), check)
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
-        return (Step("Find the cause and fix it", look),)
+        return own or (inspection("find the cause and fix it", look),)
     can_move = any(turn.allowed or turn.waits for turn in plan(now.poll))
-    return tuple(step for step in remedy_steps(now.poll) if not (can_move and step.last_resort))
+    return (*(each for each in remedies(now.poll) if not can_move or each.loss is Risk.NOTHING), *own)
 
 
 def refused(now: Situation) -> Iterator[Insight]:
@@ -130,27 +144,21 @@ def refused(now: Situation) -> Iterator[Insight]:
 
 
 def _refusal(now: Situation, finding: Finding) -> Insight:
-    (what, commands), (cause, steps) = split_commands(finding), cause_and_steps(finding)
-    impact, headline = "Preflight will refuse a run.", HEADLINES.get(finding.rule, f"A run cannot start: {what}")
+    impact, avoid = "Preflight will refuse a run.", not_yet(now, finding.remedies)
     if finding.rule == "paused":
-        commands = (ours("release", now.poll.snapshot),)
-        impact, headline, steps = "No machine is replaced.", what, (Step("Resume it", commands),)
-    elif finding.rule == "budget-left":  # the lines about the machines give their conditions
-        headline = "A run cannot start while a failed machine uses up the budget"
-        cause, steps = cause[:1], remedy_steps(now.poll)
-        if steps:  # wrapping would break their commands
-            what, commands = what.partition("; next: ")[0], (about_runs("explain", now),)
-            impact += " To list the remedies:"
-    return Insight(
-        level=Level.WARNING,
-        rule=finding.rule,
-        what=what,
-        impact=impact,
-        commands=commands,
-        headline=headline,
-        details=cause,
-        steps=steps,
-        avoid="" if now.live else NOT_YET,
+        return notice(Level.WARNING, finding, impact="No machine is replaced.", avoid=avoid)
+    if finding.rule != "budget-left":
+        headline = HEADLINES.get(finding.rule, f"A run cannot start: {whole(finding)}")
+        return notice(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
+    return notice(
+        Level.WARNING,
+        finding,
+        what=whole(finding),
+        impact=f"{impact} To list the remedies:",
+        commands=(about_runs("explain", now),),
+        headline="A run cannot start while a failed machine uses up the budget",
+        details=(whole(finding.brief),),  # the lines about the machines give their conditions
+        avoid=avoid,
     )
 
 
@@ -165,33 +173,34 @@ def needs_a_run(now: Situation) -> Iterator[Insight]:
         impact = f"{first} goes next, once a run permits it." if first else "Nothing is removed until a run permits it."
         what = f"The rollout of {few(turn.pool.name for turn in held)} is held: no run is active"
         details = (what, impact) if first else (what,)
-        yield Insight(level=Level.WARNING, what=what, impact=impact, steps=start, details=details)
+        yield Insight(level=Level.WARNING, what=what, impact=impact, remedies=start, details=details)
     yield from (_left_open(now, each, () if held else start) for each in replacements_of(now) if each.departed_at)
 
 
-def _start(now: Situation) -> tuple[Step, ...]:
-    text = "Acknowledge the failure and start a run" if unacknowledged(now) else "Start a run"
-    return (Step(text, (submit_command(now, next_scope(now.poll)),)),)
+def _start(now: Situation) -> tuple[Remedy, ...]:
+    text = "acknowledge the failure and start a run" if unacknowledged(now) else "start a run"
+    return (rerun(submit_command(now, next_scope(now.poll)), text),)
 
 
-def _left_open(now: Situation, record: Replacement, start: tuple[Step, ...]) -> Insight:
+def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
     poll, what = now.poll, describe(record)
     if now.mode.from_template and not is_guarded(poll, record.pool):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
-    stored, closing = as_stored(poll, record), () if any(lost_quorum(now)) else closing_steps(poll, record)
-    impact = "No run is active, and a run closes it only after that."
+    stored, by_hand = as_stored(poll, record), () if any(lost_quorum(now)) else closing(poll, record)
+    last = []
     if stored and stored.available_at and stored.waiting_for != record.waiting_for:
-        impact += f" The last run waited for {stored.waiting_for}."
+        last += [f"The last run waited for {stored.waiting_for}."]
+    impact = " ".join(("No run is active, and a run closes it only after that.", *last))
     return Insight(
         level=Level.WARNING,
         rule="replacement",
         what=what,
-        impact=impact + (f" Closing it with kubectl discards {record.closing_discards}." if closing else ""),
-        commands=tuple(command for step in (*start, *closing[-1:]) for command in step.commands),
+        impact=impact + (f" Closing it with kubectl discards {record.closing_discards}." if by_hand else ""),
+        commands=tuple(command for step in (*start, *by_hand[-1:]) for command in step.commands),
         headline="A replacement is still open, and no run is active",
-        details=(what, *clauses(impact)[1:]),
-        steps=(*start, *closing),
+        details=(what, *last),
+        remedies=(*start, *by_hand),
     )
 
 

@@ -3,16 +3,19 @@ run.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any
+from typing import Annotated, Any
 
-from pydantic import BaseModel, ConfigDict, Field, model_validator
+from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, TypeAdapter, model_validator
 
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
+from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
+from guards.shared.remedies import Remedy, Risk, as_json, by_loss
+from guards.shared.text import clauses
+from workflows.live.base_document import Document
 
 
 class Level(StrEnum):
@@ -21,14 +24,32 @@ class Level(StrEnum):
     INFO = "info"
 
 
-@dataclass(frozen=True, slots=True)
-class Step:
-    """One instruction of `explain`, and the commands that carry it out."""
+class StepDocument(Document):
+    """An instruction that comes before a remedy's own."""
 
     text: str
-    commands: tuple[str, ...] = ()
-    last_resort: bool = False
-    """Whether it bypasses a safeguard or destroys a machine."""
+    command: str
+    """Empty if the step is done by hand or in git."""
+
+
+class RemedyDocument(Document):
+    """One thing that an operator can do."""
+
+    text: str
+    command: str
+    """Empty if it is done by hand or in git."""
+    loss: Risk
+    first: tuple[StepDocument, ...]
+    """The steps that must come before it, in order."""
+
+
+Remedies = Annotated[
+    tuple[Remedy, ...],
+    PlainSerializer(
+        lambda remedies: tuple(RemedyDocument.model_validate(as_json(each)) for each in remedies),
+        return_type=tuple[RemedyDocument, ...],
+    ),
+]
 
 
 class Insight(BaseModel):
@@ -52,11 +73,11 @@ class Insight(BaseModel):
     """The consequence for the rollout."""
     commands: tuple[str, ...] = ()
     """Commands to run next."""
+    remedies: Remedies = ()
+    """What an operator can do, the least destructive first."""
     headline: str = Field(default="", exclude=True)
     """The first line of `explain` if this notice is the worst. The default is the beginning of `what`."""
-    steps: tuple[Step, ...] = Field(default=(), exclude=True)
-    """What `explain` advises. Their commands are the default of `commands`."""
-    avoid: str = Field(default="", exclude=True)
+    avoid: tuple[str, ...] = Field(default=(), exclude=True)
     """What `explain` advises against."""
     details: tuple[str, ...] | None = Field(default=None, exclude=True)
     """The lines that `explain` prints instead of `what`."""
@@ -64,7 +85,23 @@ class Insight(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _with_commands(cls, given: dict[str, Any]) -> dict[str, Any]:
-        return {"commands": tuple(command for step in given.get("steps", ()) for command in step.commands), **given}
+        remedies = by_loss(_REMEDIES.validate_python(given.get("remedies", ())))
+        return {
+            "commands": tuple(command for each in remedies for command in each.commands),
+            **given,
+            "remedies": remedies,
+        }
+
+
+_REMEDIES = TypeAdapter(tuple[Remedy, ...])
+
+
+def notice(level: Level, finding: Finding, **more: Any) -> Insight:
+    """Return the notice for a finding. Its text refers to the commands, which `status` prints below it."""
+    what, commands = sentences.referring(finding)
+    cause = f"{finding.machine} {finding.text}" if finding.machine else whole(finding)
+    fields = {"what": what, "commands": commands, "headline": cause, "details": tuple(clauses(whole(finding))), **more}
+    return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 
 def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:
@@ -78,4 +115,5 @@ def ours(verb: str, snapshot: Snapshot, *flags: str) -> str:
 
 
 def whole(finding: Finding) -> str:
+    """Return the finding's subject and cause."""
     return ": ".join(filter(None, (finding.subject, finding.text)))

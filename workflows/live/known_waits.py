@@ -42,7 +42,7 @@ def with_known_waits(poll: Poll, ledger: LeaseState, run: Run | None) -> Poll:
             if not seen and removal.permit.uid not in permitted:
                 found += predicted(poll, pool, removal)
     asks = live is not None and live.suspension is not None and live.suspension.needs_approval
-    usable = (each if asks or each.rule != "approval" else replace(each, command="") for each in (*found, *stored))
+    usable = (each if asks or each.rule != "approval" else replace(each, remedies=()) for each in (*found, *stored))
     return replace(poll, memory=replace(poll.memory, waits=tuple(usable)))
 
 
@@ -69,10 +69,10 @@ def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
         each for each in parse_probes(poll.parameters.preconditions) if each not in poll.snapshot.probed.outcomes
     ]
     if wait.rule == "check":
-        yield replace(wait, reason=f"whether {' '.join(wait.reason.split()[:2])} passes is {UNKNOWN}")
+        yield replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
     elif wait.rule == "heartbeat" and (found := poll.snapshot.heartbeats) and found.error:
         reason = f"whether the heartbeats are fresh is {UNKNOWN}"
-        yield replace(wait, reason=reason, seen=f"from this machine: {found.error}", key=ROUTINE)
+        yield replace(wait, reason=reason, seen=f"from this machine: {found.error}", key=ROUTINE, remedies=())
     elif any(wait.rule in RULES_OF[probe] for probe in unprobed):
         reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN}"
         yield Wait("unknown", reason, key=ROUTINE, pool=wait.pool, before=wait.before)

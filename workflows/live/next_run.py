@@ -32,6 +32,11 @@ def unacknowledged(now: Situation) -> list[Finding]:
     return list(last_run(_with(now.poll, acknowledge=False), now.ledger))
 
 
+def for_advice(now: Situation, poll: Poll) -> Poll:
+    """Return the poll, changed so that the rules offer `submit` with `--acknowledge` if a run needs it."""
+    return _with(poll, acknowledge=True) if unacknowledged(now) else poll
+
+
 def has_work_left(poll: Poll) -> bool:
     """Return whether a machine is still to be replaced or removed, or a replacement is open."""
     outdated = any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
@@ -51,7 +56,7 @@ def next_refusals(now: Situation) -> list[Finding]:
     if result.exit is Exit.DONE:
         return []
     found = refusals(poll, now.ledger, None) if result.decision is Decision.REFUSED else []
-    return found or [Finding("budget-left", result.reason.partition(": ")[2])]
+    return found or [replace(each, rule="budget-left") for each in result.findings]
 
 
 def _with(poll: Poll, **parameters: object) -> Poll:

@@ -11,7 +11,8 @@ from guards.core.remediation.quorum import quorum
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
 from guards.core.wording import names
 from guards.parameters import Scope
-from workflows.live.insight import Insight, Level, Step
+from guards.shared.remedies import inspection, safe
+from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
 BLIP = timedelta(seconds=60)
@@ -43,12 +44,14 @@ def lost_quorum(now: Situation) -> Iterator[Insight]:
         commands=(describe,),
         headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
         details=(why,),
-        steps=(
-            Step(f"Check the power, console and network of {names(suspects)}", (describe,)),
-            Step("Power on or restart a node that is down, and keep its disk"),
+        remedies=(
+            inspection(f"check the power, console and network of {names(suspects)}", describe),
+            safe("power on or restart a node that is down, and keep its disk"),
         ),
-        avoid="Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data. "
-        "Do not open the gate, scale the control plane or start a run.",
+        avoid=(
+            "Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data.",
+            "Do not open the gate, scale the control plane or start a run.",
+        ),
     )
 
 

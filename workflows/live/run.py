@@ -105,18 +105,14 @@ class Run:
 
     @property
     def suspended_for(self) -> SuspendedFor | None:
-        """The reason why the run is suspended, or None if it is not.
-
-        The Workflow is suspended in the same way for a health check and for a maintenance window. Only the suffix
-        `[check]` in the suspension's message distinguishes the two.
-        """
+        """The reason why the run is suspended, or None if it is not."""
         if self.suspended_in_argo:
             return SuspendedFor.MANUAL
         if self.suspension is None:
             return None
         if self.suspension.needs_approval:
             return SuspendedFor.APPROVAL
-        return SuspendedFor.CHECK if self.suspension.reason.endswith("[check]") else SuspendedFor.WINDOW
+        return SuspendedFor.CHECK if self.suspension.rule == "check" else SuspendedFor.WINDOW
 
 
 def read_run(workflow: Object) -> Run:

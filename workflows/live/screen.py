@@ -55,7 +55,7 @@ def _left(status: Status) -> str:
 def _run(run: RunStatus, now: datetime) -> str:
     if run.exit is not None:
         ago = about(now - (run.ended_at or now))
-        return f"run {run.name} ended {ago} ago with exit code {run.exit}: {last_word(run.reason)}"
+        return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
     looked = f"; holds the lock, polled {about(now - run.looked_at)} ago" if run.looked_at else ""
     return f"run {run.name}: {activity(run)}, started by {starter(run)} {about(now - run.created_at)} ago{looked}"
 
@@ -70,15 +70,6 @@ def activity(run: RunStatus) -> str:
 
 def starter(run: RunStatus) -> str:
     return "a change" if run.by_change else run.creator or "hand"
-
-
-def last_word(reason: str) -> str:
-    """Return a finished run's status message, cut to 300 characters for display.
-
-    The pause commands that a failed run suggested are not included, because they may be out of date: other pools may be
-    rolling out by now. Advice that does not fit is left out whole, because half a command is a different command.
-    """
-    return printable(reason if len(reason) <= 300 else reason.partition("; next: ")[0], 300)
 
 
 def about(time: timedelta) -> str:

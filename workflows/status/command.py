@@ -54,6 +54,7 @@ examples:
 EXPLAIN_EXAMPLES = """\b
 examples:
   capi-rollout explain
+  capi-rollout explain -o json
 """
 
 
@@ -132,13 +133,20 @@ def watch(
 
 @reported
 @parameter_flags(without=OF_A_RUN)
-def explain(which: Which) -> None:
+def explain(
+    which: Which,
+    output: Annotated[Stream, typer.Option("-o", "--output", help="Output format.")] = Stream.TABLE,
+) -> None:
     """Explain why a rollout is held or stalled, and print the commands to run next."""
-    from workflows.status.explain import explanation
+    from workflows.status.explain import advice, rendered
 
     where = which.target()
     with which.connected() as client:
-        found = explanation(reader(client, where).poll())
+        advised = advice(reader(client, where).poll())
+    if output is Stream.JSON:
+        emit(advised.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
+        return
+    found = rendered(advised)
     for line in found.text.splitlines():
         whole = not line or line.strip() in found.commands  # a wrapped command could not be copied
         typer.echo(as_typed(line) if whole else "\n".join(wrapped(as_typed(line), columns(), " " * 4)))

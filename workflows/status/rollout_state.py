@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.explain.overdue import undo_hooks
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.plan import plan
@@ -17,15 +18,15 @@ from guards.core.rollout.tracking.stall import timeout
 from guards.core.verdict import Wait
 from guards.core.wording import few
 from guards.parameters import Scope
-from workflows.live.advice import clauses
+from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.text import clauses
 from workflows.live.document import estimate
 from workflows.live.gate import exempt_deployments
-from workflows.live.insight import Insight, Step
+from workflows.live.insight import Insight
 from workflows.live.progress import AT_REST, Phase, phase
 from workflows.live.replacements import describe, replacements_of
 from workflows.live.screen import about
 from workflows.live.situation import Situation
-from workflows.live.waits import undo_hooks
 
 MOST_CAUSES = 5
 """The number of distinct machine states that are listed, and of clauses of each."""
@@ -73,7 +74,7 @@ def _in_transition(poll: Poll) -> list[Machine]:
     return [machine for machine in poll.machines if phase(machine) not in AT_REST]
 
 
-def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Step]:
+def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
     failed = any(each.rule == "last-run" for each in problems)
     moving = [m for m in _in_transition(now.poll) if not problems or failed or phase(m) is Phase.NOT_READY][:3]
@@ -81,14 +82,13 @@ def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Step]:
         if steps := undo_hooks(now.poll, wait):
             yield from steps
         elif is_failing(wait):
-            yield Step("Wait if the check will recover by itself, or else repair what it reports")
+            yield safe("wait if the check will recover by itself, or else repair what it reports")
         elif not may_need_a_person(wait):
-            yield Step("Nothing: the run continues by itself")
+            yield safe("Nothing: the run continues by itself")
     if moving:
         which = few(machine.name for machine in moving)
-        yield Step(
-            f"Check {which}" if problems else f"Wait. To look at {which}", (describe_machines(now.poll, *moving),)
-        )
+        text = f"check {which}" if problems else f"Wait. To look at {which}"
+        yield inspection(text, describe_machines(now.poll, *moving))
 
 
 def machine_lines(now: Situation) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Commands that the gate's messages offer to the operator."""
+"""The commands that the gate offers to the operator, and the remedies that several rules share."""
 
 import json
 import shlex
@@ -8,10 +8,12 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import DELETE_MACHINE, NUDGE_ANNOTATION, permit_name
+from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, permit_name
+from guards.shared.remedies import Remedy, Risk, Step, inspection
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
 DOCTOR = "capi-rollout doctor"
+CHECK_INSTALLATION = inspection("check the installation", DOCTOR)
 CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
 
 
@@ -54,6 +56,29 @@ def override(poll: Poll, machine: Machine) -> str:
     return cli(poll, "gate open", f"--machine {machine.name} --reason REASON")
 
 
+def overriding(poll: Poll, machine: Machine, text: str) -> Remedy:
+    """Return the remedy that overrides the gate for one machine. `text` must say what that skips."""
+    return Remedy(text, override(poll, machine), loss_of_removing(machine))
+
+
+def loss_of_removing(machine: Machine) -> Risk:
+    """Return what it can lose to remove the machine without the gate's rules."""
+    return Risk.QUORUM if machine.scope is Scope.CONTROL_PLANE else Risk.DATA
+
+
+def check_machines(poll: Poll) -> Remedy:
+    return inspection("check the machines", kubectl(poll, "get machines"))
+
+
+def check_cluster(poll: Poll) -> Remedy:
+    return inspection("check the Cluster", kubectl(poll, f"describe cluster {poll.snapshot.cluster.name}"))
+
+
+def lift_hold(poll: Poll) -> Step:
+    command = kubectl(poll, f"annotate cluster {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
+    return Step("remove the hold annotation", command)
+
+
 def nudge(poll: Poll, pool: Pool) -> str:
     """Return a kubectl command that annotates the pool, which ends its controller's back-off."""
     return kubectl(poll, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
@@ -87,9 +112,19 @@ def close(poll: Poll, replacement: str) -> str:
     return _patch(poll, "merge", {"status": {"replacements": {replacement: None}}})
 
 
+def closing(poll: Poll, record: Replacement) -> Remedy:
+    text = f"close {record}, which discards {record.closing_discards}"
+    return Remedy(text, close(poll, record.name), Risk.SAFEGUARDS)
+
+
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
     """Return the kubectl command that drops one machine's pending hooks. Typed late or twice, it changes nothing."""
     return _patch(poll, "json", record.patch_without(machine))
+
+
+def skipping_hooks(poll: Poll, record: Replacement, machine: str) -> Remedy:
+    text = f"if you have done their work, skip all afterMachine hooks of {machine}"
+    return Remedy(text, skip_hooks(poll, record, machine), Risk.SAFEGUARDS)
 
 
 def _patch(poll: Poll, kind: str, patch: object) -> str:

@@ -7,6 +7,7 @@ from itertools import combinations
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import Outcome, Status
 from guards.shared.labels import Selector
+from guards.shared.remedies import Remedy, inspection, safe
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
 _FINISHED = ("Succeeded", "Failed")
@@ -62,7 +63,7 @@ class Obstacle:
     budget: str
     status: Status
     cause: str
-    fix: str
+    fix: Remedy
 
 
 def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
@@ -96,7 +97,9 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
         budget, *others = selecting
         if others:
             cause = f"selects a pod that {others[0]} selects too, and the Eviction API refuses such a pod"
-            overlap = Obstacle(str(budget), Status.FAILED, cause, "delete one, or narrow its selector")
+            overlap = Obstacle(
+                str(budget), Status.FAILED, cause, safe(f"delete {budget} or {others[0]}, or narrow its selector")
+            )
             found.setdefault(overlap, set()).add(pod.node)
         elif (refusal := refusals[str(budget)]) and (pod.ready or not budget.evicts_unhealthy):
             found.setdefault(refusal, set()).add(pod.node)
@@ -114,7 +117,9 @@ def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obsta
         ready = [machine for machine in stopped if machine.ready is Ready.TRUE]
         for machine in (*ready[:1], *(machine for machine in stopped if machine.ready is not Ready.TRUE)):
             text = f"PodDisruptionBudget {each.budget} {each.cause}, so Node {machine.node} cannot be drained"
-            yield Outcome("disruption-budget", each.status, str(pool), each.budget, f"{text}; {each.fix}", machine.name)
+            yield Outcome(
+                "disruption-budget", each.status, str(pool), each.budget, text, machine.name, remedies=(each.fix,)
+            )
 
 
 def _needs_a_budget(pod: Pod) -> bool:
@@ -136,7 +141,8 @@ def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
 
     None if it would allow one.
     """
-    name, describe = str(budget), f"run kubectl -n {budget.namespace} describe pdb {budget.name}"
+    name = str(budget)
+    describe = inspection(f"check {name}", f"kubectl -n {budget.namespace} describe pdb {budget.name}")
     if _allows_now(budget):
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was
@@ -144,13 +150,20 @@ def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
     if not budget.observed:
         return Obstacle(name, Status.UNKNOWN, "has no status for its current spec yet", describe)
     if not budget.expected:
-        return Obstacle(name, Status.FAILED, "expects no pods and allows no eviction", "set minAvailable to a number")
+        return Obstacle(
+            name,
+            Status.FAILED,
+            "expects no pods and allows no eviction",
+            safe(f"set minAvailable of {name} to a number"),
+        )
     alive = [pod for pod in selected if pod.phase not in _FINISHED]
     at_best = len(alive) if budget.counts_pods else budget.expected + sum(not pod.controller for pod in alive)
     if at_best > budget.desired:
         return None
     cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
-    return Obstacle(name, Status.FAILED, cause, _lifted(budget, alive) or "add a replica, or relax the budget")
+    return Obstacle(
+        name, Status.FAILED, cause, safe(_lifted(budget, alive) or f"add a replica, or relax the budget {name}")
+    )
 
 
 def _lifted(budget: Budget, pods: Sequence[Pod]) -> str:

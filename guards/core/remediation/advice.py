@@ -18,6 +18,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
+from guards.shared.remedies import safe
 
 PROOF_PERIOD = timedelta(minutes=5)
 """How long to wait for a requested reboot or delete to take effect.
@@ -207,7 +208,8 @@ def _budget(poll: Poll, ledger: LeaseState) -> Iterator[Finding]:
         acts = "; ".join(str(act) for act in gone[-3:])
         yield Finding(
             "R-budget",
-            f"maxRemediations is {allowed} per generation and in 24 h, {len(gone)} done ({acts}); repair it manually",
+            f"maxRemediations is {allowed} per generation and in 24 h, {len(gone)} done ({acts})",
+            remedies=(safe("repair the stuck machine manually"),),
         )
 
 
@@ -217,6 +219,7 @@ def _about(machine: Machine, poll: Poll, ledger: LeaseState, finding: Finding) -
         finding.rule,
         f"Machine {machine.name} has been stuck since {since:%H:%M:%S} UTC (last: {_last(machine, poll.memory)}), "
         f"not remediated: {finding.text}",
+        remedies=finding.remedies,
     )
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from guards.core.evidence import Answer, NoAnswer, Round, Unanswered, same_host
+from guards.core.gate import commands
 from guards.core.lease_state import REFUSALS, Action, LeaseState, State, act_on, refusals
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
@@ -11,6 +12,7 @@ from guards.core.remediation.quorum import is_member
 from guards.core.verdict import Finding
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration
+from guards.shared.remedies import inspection
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,11 +33,11 @@ def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Ru
     """
     deleted, rebooted = (act_on(ledger, machine.uid, action) for action in (Action.DELETE, Action.REBOOT))
     if deleted is not None:
-        return Finding("R-ladder", f"{deleted}: it is not repeated; check: {_describe(machine, poll.snapshot)}")
+        return _exhausted(machine, poll, f"{deleted}: it is not repeated")
     if rebooted is None:
         return _reboot(machine, poll, ledger, answers)
     if rebooted.state not in (State.PROVEN, State.NOT_BACK):
-        return Finding("R-ladder", f"{rebooted}: it is not repeated; check: {_describe(machine, poll.snapshot)}")
+        return _exhausted(machine, poll, f"{rebooted}: it is not repeated")
     return _delete(machine, poll, answers, f"{rebooted} did not fix it")
 
 
@@ -47,7 +49,7 @@ def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) ->
     refused = refusals(ledger, machine.uid)
     if len(refused) >= REFUSALS:
         reason_why = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
-        return Finding("R-ladder", f"{reason_why}; check: {_describe(machine, poll.snapshot)}")
+        return _exhausted(machine, poll, reason_why)
     own = answers.machines.get(machine.uid)
     if isinstance(own, Answer):
         return Rung(Action.REBOOT, "", own.boot_time)
@@ -69,16 +71,14 @@ def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
 
 def _delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung | Finding:
     if poll.parameters.remediate is Remediate.REBOOT:
-        return Finding(
-            "R-ladder",
-            f"{reason}, and remediate is reboot, so it is not deleted; check: {_describe(machine, poll.snapshot)}",
-        )
+        return _exhausted(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
     outdated = [*machine.outdated, *_unknown(machine, poll.snapshot)]
     if outdated and not left_etcd(machine, poll.snapshot, answers):
-        return Finding(
-            "R-ladder",
+        return _exhausted(
+            machine,
+            poll,
             f"{reason}, and it is outdated ({outdated[0]}): its replacement might be built from the old "
-            f"template again, so its controller must replace it; check: {_describe(machine, poll.snapshot)}",
+            "template again, so its controller must replace it",
         )
     return Rung(Action.DELETE, reason)
 
@@ -103,8 +103,9 @@ def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
     return is_member(machine, others, answers.etcd, answers.machines) is False
 
 
-def _describe(machine: Machine, snapshot: Snapshot) -> str:
-    return f"kubectl -n {snapshot.cluster.namespace} describe machine {machine.name}"
+def _exhausted(machine: Machine, poll: Poll, why: str) -> Finding:
+    check = inspection(f"check {machine.name}", commands.describe_machines(poll, machine))
+    return Finding("R-ladder", why, remedies=(check,))
 
 
 def is_unreachable(answer: Answer | Unanswered | None) -> bool:

@@ -4,11 +4,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from guards.core.verdict import Approval, Wait
+from guards.kube import legacy
 from guards.kube.argo.event_output import input_of, output
 from guards.kube.argo.nodes import nodes_of, position
 from guards.kube.fields import instant, items, mapping, text
 from guards.kube.ports import Object
-from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING, WINDOW
+from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, RULE_KEY, SUSPEND, WAIT, WAITING, WINDOW
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +28,13 @@ class Suspension:
     @property
     def needs_approval(self) -> bool:
         return self.step == APPROVAL
+
+    @property
+    def rule(self) -> str:
+        """The ID of the rule for which the run waits."""
+        if self.needs_approval:
+            return "approval"
+        return self.key.removeprefix(RULE_KEY) if self.key.startswith(RULE_KEY) else legacy.rule_of(self.reason)
 
     @property
     def spec(self) -> str:
@@ -131,7 +139,7 @@ def node_for(wait: Wait, run_uid: str, phase: str) -> Object:
 
     Simulated runs use it in place of a real node.
     """
-    inputs = {"reason": str(wait.finding), "key": wait.key, "run": run_uid}
+    inputs = {"reason": str(wait.finding), "key": wait.suspension_key, "run": run_uid}
     return {
         "type": "Suspend",
         "templateName": WINDOW if wait.until else APPROVAL,

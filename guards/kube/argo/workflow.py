@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.commands import repeated
+from guards.core.gate.commands import CHECK_INSTALLATION, repeated
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.kube import legacy
@@ -19,6 +19,7 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
+from guards.shared.remedies import Remedy, inspection, rerun
 from guards.shared.stages import CONCLUDE, ENDING, ROUNDS
 from guards.shared.suspension import SUSPEND, WAIT
 from guards.shared.trials import TRIALS, VERDICT
@@ -44,6 +45,7 @@ A node that only groups others, such as Steps, just repeats their failure.
 """
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
 """The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
+_ANOTHER_RUN = rerun("", "submit another run")
 
 
 def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Result:
@@ -65,9 +67,8 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
         if result is not None:
             return result
         if clock.now() >= until:
-            return Result(
-                Exit.BUG, f"{unknown}; check: argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
-            )
+            get = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
+            return _failed(Exit.BUG, unknown, inspection("check the Workflow", get))
         clock.wait(2)
 
 
@@ -92,9 +93,11 @@ def _failed_trials(workflow: Object) -> Result | None:
         return None
     pods = oldest_first(n for n in nodes if (text(n, "templateName"), text(n, "type")) == (VERDICT, "Pod"))
     if text(workflow, "spec", "shutdown"):
-        return Result(Exit.INTERRUPTED, "the run was stopped before its first permit; next: submit another run")
+        return _failed(Exit.INTERRUPTED, "the run was stopped before its first permit", _ANOTHER_RUN)
     message = text(pods[-1] if pods else failed[0], "message")
-    return of_message(message) or Result(Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}")
+    return of_message(message, pods[-1] if pods else None) or Result(
+        Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}"
+    )
 
 
 def _with_after_rollout(workflow: Object, result: Result) -> Result:
@@ -108,11 +111,21 @@ def _with_after_rollout(workflow: Object, result: Result) -> Result:
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
         return result
-    logs = f"argo logs -n {text(workflow, 'metadata', 'namespace')} {text(workflow, 'metadata', 'name')}"
-    failure = Finding("hook", f"{failures[0]}; check: {logs}")
+    failure = Finding("hook", failures[0], remedies=(_read_logs(workflow),))
     if result.exit is Exit.DONE:
-        return Result(Exit.REFUSED, f"{result.sentence}; but {failure}")
-    return replace(result, sentence=f"{result.reason.rstrip('.')}; also, {failure}")
+        return Result.failed(
+            Exit.REFUSED, replace(failure, text=f"{result.sentence}; but {failure.text}", gist=failure.text)
+        )
+    return result.adding(replace(failure, text=f"also, {failure.text}"))
+
+
+def _read_logs(workflow: Object) -> Remedy:
+    logs = f"argo logs -n {text(workflow, 'metadata', 'namespace')} {text(workflow, 'metadata', 'name')}"
+    return inspection("find the cause and fix it", logs)
+
+
+def _failed(code: Exit, cause: str, remedy: Remedy) -> Result:
+    return Result.failed(code, Finding("", cause, remedies=(remedy,)))
 
 
 def _added_step_failure(workflow: Object) -> Result | None:
@@ -140,7 +153,7 @@ def _added_step_failure(workflow: Object) -> Result | None:
         return None
     last = failed[-1]  # the run went on after earlier failures
     seen = f"step {text(last, 'displayName')} ended as {text(last, 'phase')}: {text(last, 'message') or 'no message'}"
-    return Result(Exit.BUG, f"{seen}; next: argo logs -n {text(workflow, 'metadata', 'namespace')} {name}")
+    return _failed(Exit.BUG, seen, _read_logs(workflow))
 
 
 def without_slot(workflow: Object) -> Result | None:
@@ -153,9 +166,9 @@ def without_slot(workflow: Object) -> Result | None:
         return None
     if text(workflow, "spec", "shutdown"):
         stopped = "the run was stopped in the queue, so the rollout stays held"
-        return Result(Exit.INTERRUPTED, f"{stopped}; next: submit another run")
+        return _failed(Exit.INTERRUPTED, stopped, _ANOTHER_RUN)
     why = text(node, "message")
-    return Result(Exit.CONTRACT, f"Argo gave the run no slot: {why}; next: capi-rollout doctor")
+    return _failed(Exit.CONTRACT, f"Argo gave the run no slot: {why}", CHECK_INSTALLATION)
 
 
 def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
@@ -192,7 +205,7 @@ def _of_finished(steps: list[Step]) -> Result | None:
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     stopped = "the run was stopped while it was suspended, so the rollout stays held"
     again = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters))
-    return Result(Exit.INTERRUPTED, f"{stopped}; next: {again}")
+    return _failed(Exit.INTERRUPTED, stopped, rerun(again))
 
 
 def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
@@ -235,6 +248,7 @@ def of_message(message: str, node: Object | None = None) -> Result | None:
         return None
     code, end = Exit(int(match[1])), end_of(node or {})
     if end is not None and end.exit == code:
-        return Result(code, end.message, commands=end.commands)
+        result = Result(code, end.message, commands=end.commands, causes=end.causes, label=end.label)
+        return result if end.causes else legacy.with_causes(result)
     reason, commands = legacy.split_commands(match[2].strip() or f"ended with exit code {match[1]}")
-    return Result(code, reason, commands=commands)
+    return legacy.with_causes(Result(code, reason, commands=commands))

@@ -16,6 +16,7 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import required
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
+from guards.shared import sentences
 from guards.shared.text import cut, printable
 
 NOTE_LIMIT = 1_024
@@ -53,16 +54,17 @@ def announce_wait(cluster: ManagementCluster, clock: Clock, poll: Poll, message:
     """Record an Event on the Cluster with the reason why the run is waiting. Do nothing outside a Workflow."""
     about = (CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
     if poll.parameters.workflow_uid:
-        _tell(
-            cluster, clock, poll.parameters, about, _News(f"wait-{message.id}", "Watch", "RolloutWaits", message.text)
-        )
+        fits = len(message.text.encode()) <= NOTE_LIMIT
+        note = message.text if fits else sentences.advised(message.cause, message.remedies, NOTE_LIMIT)
+        _tell(cluster, clock, poll.parameters, about, _News(f"wait-{message.id}", "Watch", "RolloutWaits", note))
 
 
 def announce_end(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> None:
     """Record the run's result as an Event on the Cluster, with the same message as the log."""
     good = result.exit is Exit.DONE
     reason = "RolloutDone" if good else "RolloutEnded"
-    note = result.text if good else f"exit {int(result.exit)}: {result.text}"
+    mark = "" if good else f"exit {int(result.exit)}: "
+    note = mark + result.text_within(NOTE_LIMIT - len(mark))
     try:
         uid = required(cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name), "metadata", "uid")
     except KubeError:

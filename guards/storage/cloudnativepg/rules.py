@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 from datetime import timedelta
 
+from guards.shared.remedies import Remedy, inspection, safe
 from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, Recorded, State
 from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
 from guards.storage.copies import LastCopy
@@ -33,24 +34,26 @@ def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[Last
         for instance in lost:
             claim = min(state.claims_of(instance), key=lambda each: each.name)  # PGDATA has the instance's name
             cluster = state.cluster_of(claim)
-            if cluster and (cause := _why_last(state, cluster, lost)):
+            if cluster and (why := _why_last(state, cluster, lost)):
+                cause, fix = why
                 text = f"claim {claim} on Node {node} may be the last copy of PostgreSQL Cluster {cluster}, {cause}"
-                yield LastCopy(node, str(claim), text)
+                yield LastCopy(node, str(claim), text, (fix,))
 
 
-def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> str:
+def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tuple[str, Remedy] | None:
     kubectl = f"kubectl -n {cluster.namespace} {{}} clusters.{GROUP} {cluster.name}".format
     others = {claim.instance for claim in state.claims if claim.owner == cluster.uid}.difference(lost)
     if cluster.hibernated:
-        return f"which is hibernated; resume it: {kubectl('annotate')} --overwrite {HIBERNATION}=off"
+        return "which is hibernated", safe(f"resume {cluster}", f"{kubectl('annotate')} --overwrite {HIBERNATION}=off")
     if not others:
         more = f"""{kubectl("patch")} --type=merge -p '{{"spec":{{"instances":{cluster.instances + 1}}}}}'"""
-        return f"which has no instance elsewhere; add one that is scheduled to another Node: {more}"
+        return "which has no instance elsewhere", safe(f"add an instance of {cluster} on another Node", more)
+    wait = inspection(f"wait for {cluster}, or find the cause", kubectl("describe"))
     if not _is_settled(cluster) or not state.serves(_primary(cluster)):
-        return f"which has no Ready primary; wait for it, or find the cause: {kubectl('describe')}"
+        return "which has no Ready primary", wait
     if not any(state.serves(each) for each in others):
-        return f"which has no Ready instance elsewhere; wait for one, or find the cause: {kubectl('describe')}"
-    return ""
+        return "which has no Ready instance elsewhere", wait
+    return None
 
 
 def lifted_budgets(state: State) -> frozenset[str]:

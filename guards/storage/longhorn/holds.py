@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from guards.shared.remedies import Remedy, Risk, Step, inspection, safe
 from guards.storage.copies import LastCopy
 from guards.storage.longhorn.changes import kubectl, merge_command
 from guards.storage.longhorn.profile import DRAIN_POLICY
@@ -19,15 +20,16 @@ def when_wiped(state: State, rebuilds_offline: bool) -> Iterator[LastCopy]:
         rebuilds = {"enabled": True, "disabled": False}.get(volume.offline_rebuilding, rebuilds_offline)
         for node in sorted({each.node for each in replicas}):
             if not set(copies) - {node}:
-                yield _hold(node, volume, f"has no healthy replica on another Node. Next: {_spread(state, volume)}")
+                yield _hold(node, volume, "has no healthy replica on another Node", _spread(state, volume))
             elif volume.state == "detached" and not rebuilds:
                 enable = merge_command(state.namespace, "volumes", volume.name, {"spec": _REBUILD})
-                yield _hold(node, volume, f"is detached, so Longhorn would not rebuild its replica. Next: {enable}")
+                fix = safe(f"let Longhorn rebuild {volume} while it is detached", enable)
+                yield _hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
             elif volume.state == "detached" and node in copies and len(copies) < volume.replicas:
-                yield _hold(node, volume, f"is detached and lacks a replica. Next: {_why(state, volume)}")
+                yield _hold(node, volume, "is detached and lacks a replica", _why(state, volume))
         if volume.sharded:
             for node in sorted(name for name, each in state.nodes.items() if each.disks):
-                yield _hold(node, volume, "is erasure-coded, which is not supported. Next: back it up")
+                yield _hold(node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
 
 
 def when_kept(state: State, drain_policy: str) -> Iterator[LastCopy]:
@@ -38,8 +40,10 @@ def when_kept(state: State, drain_policy: str) -> Iterator[LastCopy]:
     for volume, replicas in _in_use(state):
         copies = {each.node for each in replicas if state.is_copy(each)}
         if len(copies) == 1:
-            way_out = f"{_spread(state, volume)}; or accept an outage, stop its workload and run: {allow}"
-            yield _hold(copies.pop(), volume, f"has its last replica here, which blocks the drain. Next: {way_out}")
+            stop = Step(f"accept an outage, and stop the workload of {volume}")
+            outage = Remedy("allow the drain", allow, Risk.SAFEGUARDS, (stop,))
+            text = "has its last replica here, which blocks the drain"
+            yield _hold(copies.pop(), volume, text, _spread(state, volume), outage)
 
 
 def _in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
@@ -51,24 +55,27 @@ def _in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
     return [(volume, replicas[name]) for name, volume in sorted(state.volumes.items()) if not volume.deleting]
 
 
-def _spread(state: State, volume: Volume) -> str:
+def _spread(state: State, volume: Volume) -> Remedy:
     """Return how a volume gets a replica on another Node."""
     if volume.faulted:
-        return f"salvage, restore or delete it; {kubectl(state.namespace, 'describe', 'volumes', volume.name)}"
+        return inspection(
+            f"salvage, restore or delete {volume}", kubectl(state.namespace, "describe", "volumes", volume.name)
+        )
     nodes = [each.node for each in state.replicas if each.volume == volume.name and state.is_copy(each)]
     if len(nodes) < volume.replicas and not (nodes and volume.state == "detached"):
         return _why(state, volume)
     spec = {"numberOfReplicas": max(len(nodes) + 1, volume.replicas), "replicaSoftAntiAffinity": "disabled"}
     spec |= _REBUILD if volume.state == "detached" or volume.strict_local else {}
     spec |= {"dataLocality": "best-effort"} if volume.strict_local else {}
-    first = "stop its workload, then " if volume.strict_local and volume.state != "detached" else ""
-    return first + merge_command(state.namespace, "volumes", volume.name, {"spec": spec})
+    first = [Step(f"stop the workload of {volume}")] if volume.strict_local and volume.state != "detached" else []
+    patch = merge_command(state.namespace, "volumes", volume.name, {"spec": spec})
+    return safe(f"give {volume} a replica on another Node", patch, *first)
 
 
-def _why(state: State, volume: Volume) -> str:
+def _why(state: State, volume: Volume) -> Remedy:
     replicas = kubectl(state.namespace, "get", "replicas", "-l", f"longhornvolume={volume.name}")
-    return f"wait for the rebuild, which needs a Ready Node with room; {replicas}"
+    return inspection(f"wait for the rebuild of {volume}, which needs a Ready Node with room", replicas)
 
 
-def _hold(node: str, volume: Volume, text: str) -> LastCopy:
-    return LastCopy(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}")
+def _hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> LastCopy:
+    return LastCopy(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}", remedies)

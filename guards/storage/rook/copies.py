@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
+from guards.shared.remedies import safe
 from guards.shared.storage import Disks, Entry
 from guards.storage.copies import Copies, LastCopy
 from guards.storage.rook.objects import DEPLOYMENT, MONITORS, OSDS
@@ -42,11 +43,9 @@ def lost_quorums(namespace: str, monitors: Mapping[str, int]) -> Iterator[LastCo
     """Yield the Nodes without whose monitors no majority is left. Rook needs one to replace a monitor."""
     for node, count in sorted(monitors.items()):
         if 2 * count >= sum(monitors.values()):
-            text = (
-                f"Ceph in {namespace} loses its quorum with the monitor on Node {node}; "
-                "set the CephCluster's spec.mon.count to 3, on different Nodes"
-            )
-            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text)
+            text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
+            fix = safe("set the CephCluster's spec.mon.count to 3, on different Nodes")
+            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, (fix,))
 
 
 def lost_pools(kind: str, owner: Object, osds: Mapping[str, int]) -> Iterator[LastCopy]:
@@ -56,7 +55,7 @@ def lost_pools(kind: str, owner: Object, osds: Mapping[str, int]) -> Iterator[La
     for node, count in sorted(osds.items()):
         if cause := next(filter(None, (_weakness(pool, count) for pool in pools)), ""):
             text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
-            yield LastCopy(node, name, f"{text}; give the pool size 3 and failureDomain host")
+            yield LastCopy(node, name, text, (safe(f"give the pool of {name} size 3 and failureDomain host"),))
 
 
 def _weakness(pool: Object, osds_on_node: int) -> str:

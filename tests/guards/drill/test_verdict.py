@@ -209,4 +209,7 @@ def test_command_for_a_missing_secret_has_the_keys_that_the_hook_reads(keys: Any
 def test_command_after_a_failed_trial_repeats_the_runs_flags(given: dict[str, str], flags: str) -> None:
     argo = Argo(node(TRIAL.template, "Failed", "main: Error (exit code 1): no module x"))
     argo.workflow["spec"] = {"arguments": {"parameters": [{"name": k, "value": v} for k, v in given.items()]}}
-    assert f"then: capi-rollout submit --cluster lab --cluster-namespace default{flags};" in argo.verdict().sentence
+    assert (
+        f"then start a run: capi-rollout submit --cluster lab --cluster-namespace default{flags};"
+        in argo.verdict().sentence
+    )

@@ -15,6 +15,7 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe
 from guards.probes.context import Context, Tools
+from guards.shared.sentences import advised
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KUBECONFIGS, TOKEN, Source
 from tests.support.core.builders import deleting, machine, old, parameters, pool, snapshot
@@ -178,4 +179,4 @@ def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or
 )
 def test_budget_that_an_operator_lifts_gets_the_pattern_that_waives_it(name: str, owner: str, advice: str) -> None:
     (found,) = obstacles([probe.read_budget(budget(name, {"minAvailable": 1}))], [probe.read_pod(pod(owner=owner))])
-    assert (found.status, advice in found.fix) == (Status.FAILED, True)
+    assert (found.status, advice in advised("", [found.fix])) == (Status.FAILED, True)

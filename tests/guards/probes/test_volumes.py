@@ -85,7 +85,9 @@ def test_a_machine_with_data_is_held_until_its_claim_is_waived(put, machine, sta
     poll = probed(**state)
     (wait,) = held(poll)
     assert (permitted(poll), wait.urgent, reasons_not_to_start(poll)) == ([], True, [])
-    assert f"add {waiver} to preconditions.waive, export and sync, then: capi-rollout stop" in wait.text
+    assert f"add {waiver} to preconditions.waive, export and sync; then stop the run: capi-rollout stop" in str(
+        wait.finding
+    )
     assert permitted(probed(**state, waive=f"{waiver}x")) == []
     waived = probed(**state, waive=waiver)
     assert permitted(waived)
@@ -125,7 +127,7 @@ def test_a_held_scale_down_of_up_to_date_workers_waits(put):
 def test_a_tie_names_the_annotation_that_ends_it(put):
     put("w-2")
     (wait,) = held(probed(w="old+broken old+broken old"))
-    assert "annotate machine w-1 cluster.x-k8s.io/delete-machine=true" in wait.text
+    assert "annotate machine w-1 cluster.x-k8s.io/delete-machine=true" in wait.remedies[1].command
 
 
 def aged(days: int, states: str = OLD, *, order: str = "Oldest", apart: int = 30, at: int = 0) -> Poll:
@@ -173,7 +175,7 @@ def test_an_entry_covers_only_its_own_claims(world):
 def test_without_a_kubeconfig_nothing_is_wiped_and_the_message_names_connect():
     found = held(poll := probed(w=OLD))
     assert ([each.key for each in found], permitted(poll)) == (["local-volume/w", "last-copy/w"], [])
-    assert all("not checked" in each.text and "run: capi-rollout connect --cluster" in each.text for each in found)
+    assert all("not checked" in each.text and " connect --cluster" in each.remedies[0].command for each in found)
     assert permitted(probed(w=OLD, waive="local-volume/w,last-copy/w"))
     assert permitted(probed(w=OLD, **IN_PLACE))
 
@@ -197,7 +199,8 @@ def test_a_run_names_ten_claims_and_counts_the_rest(world):
     for number in range(25):
         world.claim(f"data-{number}", {"local": {}} | on("node-w-1"))
     *named, rest = held(probed(w=OLD))
-    assert (len(named), rest.reason.split(" --")[0]) == (10, "15 more volumes; to list them: capi-rollout plan")
+    assert (len(named), rest.reason) == (10, "15 more volumes")
+    assert rest.remedies[0].command.startswith("capi-rollout plan ")
 
 
 def test_only_the_budget_that_the_operator_lifts_is_skipped(world):

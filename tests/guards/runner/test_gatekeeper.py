@@ -71,7 +71,7 @@ def assert_withheld(verdict, text, seconds=2, rule="gate"):
     *earlier, finding = verdict.findings
     assert (verdict.exit, verdict.relist, tuple(earlier), finding.rule) == (None, False, WAIT.findings, rule)
     assert finding.text.startswith("no permit is granted: ")
-    assert text in finding.text
+    assert text in finding.advised
     assert verdict.poll_within == timedelta(seconds=seconds)
 
 
@@ -152,7 +152,7 @@ def test_after_a_permit_is_revoked_no_new_one_is_granted_until_all_objects_are_l
 
 
 OBSTACLES = {
-    "no-policy": (lambda s: setattr(s, "policy", None), "=disabled; next: capi-rollout doctor"),
+    "no-policy": (lambda s: setattr(s, "policy", None), "=disabled; next: check the installation: capi-rollout doctor"),
     "no-permit-object": (lambda s: s.objects.pop(("RolloutPermit", NAME)), "does not exist"),
     "workflow-stopped": (lambda s: s.put("Workflow", "run", spec={"shutdown": "Stop"}), "is Stop"),
     "lease-written": (lambda s: s.put("Lease", NAME), "another process of this run"),
@@ -329,7 +329,7 @@ def test_unfinished_machine_replacements_are_saved_in_the_rollout_permit_when_a_
 def test_a_failed_revocation_is_reported_and_not_logged_as_done():
     step = Step(cp=OLD, permits=[CP1])
     step.errors[WRITE] = [Forbidden("no permission")]
-    assert step.finish().sentence.startswith("Result X.; permits could not be revoked")
+    assert step.finish().sentence.startswith("Result X; permits could not be revoked")
     assert step.events == []
 
 
@@ -349,7 +349,8 @@ def test_machines_removed_without_a_permit_are_named_in_the_final_status_message
     step.after_poll(w="old old+deleting old")
     step.after_poll(w="old+deleting old old")
     verdict = step.finish(exit)
-    assert (verdict.exit, verdict.sentence, step.gate.message) == (exit, BYPASSED, f"last result: {BYPASSED}")
+    assert (verdict.exit, verdict.sentence.removesuffix(".")) == (exit, BYPASSED)
+    assert step.gate.message == f"last result: {verdict.sentence}"
     assert any("annotate machinedeployment w " in each for each in verdict.commands) is pauses
 
 
@@ -359,7 +360,7 @@ def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_n
     step.policy = None
     verdict = step.finish(Exit.REFUSED)
     assert verdict.sentence.startswith("Result X; no admission policy rejected the probe")
-    assert (verdict.sentence.endswith("[gate]"), bool(verdict.commands), step.waits) == (True, True, [5])
+    assert (verdict.sentence.endswith("[gate]."), bool(verdict.commands), step.waits) == (True, True, [5])
 
 
 @pytest.mark.parametrize(

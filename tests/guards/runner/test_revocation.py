@@ -8,6 +8,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.replacements import Records
+from guards.core.verdict import Result
+from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.lease.annotations import OUTCOME
 from guards.runner.revocation import revoke, revoke_all, try_attention
@@ -16,7 +18,7 @@ from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, permit
 
 WRITE = "update RolloutPermit"
-NOT_REVOKED = "; permits could not be revoked, so one more machine may go: "
+NOT_REVOKED = "permits could not be revoked, so one more machine may go: "
 
 
 def with_a_permit(run="argo/run", **changes):
@@ -26,7 +28,7 @@ def with_a_permit(run="argo/run", **changes):
 
 
 def close(api):
-    return revoke_all(api, api, api.parameters, "done")
+    return revoke_all(api, api, api.parameters, Result(Exit.DONE, "done"))
 
 
 def test_end_of_a_run_revokes_all_permits_and_clears_its_alert_to_the_operator():

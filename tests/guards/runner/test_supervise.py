@@ -55,10 +55,10 @@ class Session:
         self.stored.append(poll.now)
 
     def summary_of_acts(self) -> str:
-        return "; 1 reboot"
+        return "1 reboot"
 
     def finish(self, poll: Poll, result: Result) -> str:
-        return f"; told at {poll.now:%T}: {result.sentence}"
+        return f"told at {poll.now:%T}: {result.sentence}"
 
 
 def supervised(world: World, monkeypatch: pytest.MonkeyPatch, *verdicts: Verdict) -> tuple[Result, Session, list[str]]:
@@ -77,7 +77,7 @@ def test_step_keeps_polling_until_the_rules_decide_that_it_has_succeeded_or_fail
     ending, session, said = supervised(world, monkeypatch, WAITS, WAITS, Verdict(Exit.REFUSED, "two are down"))
     at = BEGIN + timedelta(seconds=14)
     text = "two are down; 1 reboot"
-    assert ending == Result(Exit.REFUSED, f"{text}; told at 12:00:14: {text}", seen_at=at)
+    assert ending == Result(Exit.REFUSED, f"{text}; told at 12:00:14: {text}.", seen_at=at)
     assert session.stored == [BEGIN, BEGIN, BEGIN + timedelta(seconds=7), BEGIN + timedelta(seconds=7), at]
     assert said == ["12:00:00   workers: w-1 is not Ready"], "the same is not said twice"
 

@@ -25,7 +25,7 @@ from tests.support.simulator import extra_faults
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
-LOST_HOST = re.compile(r"if its host is lost,(.*?) set replicas of \w+ ([\w-]+) to (\d+)", re.DOTALL)
+LOST_HOST = re.compile(r"[Ii]f the host of \S+ is lost,(.*?) set replicas of \w+ ([\w-]+) to (\d+)", re.DOTALL)
 WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
 NO_HOST = re.compile(r"wait\w* for (infrastructure|a host)")
 
@@ -96,7 +96,7 @@ class Operator:
         self.remedies.append(remedy.name)
         if remedy.rank is Rank.RUN:
             self._then = []
-        elif "and then:" in remedy.message and not self._cluster.active_run:
+        elif "hen start a run:" in remedy.message and not self._cluster.active_run:
             self._then = [each for each in commands_in(remedy.message) if " submit " in each.command][:1]
         if remedy.rank not in (Rank.ROUTINE, Rank.RUN):
             self._disturber.stopped = True
@@ -112,7 +112,7 @@ class Operator:
             return not (remedy.name.startswith("argo resume") and self._disturber.under_way)
         if remedy.rank is Rank.RUN and run is None:
             hasty = not self._cluster.scenario.patient and not self._disturber.stopped
-            hasty = hasty and "and then:" not in self._history.runs[-1].message
+            hasty = hasty and "hen start a run:" not in self._history.runs[-1].message
             return self.idle >= SETTLED or self._is_calm() or (hasty and self._history.runs[-1].outcome != "refused")
         return self.idle >= (self.patience if run and remedy.rank >= Rank.RUN else SETTLED)
 

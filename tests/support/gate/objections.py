@@ -12,4 +12,4 @@ RULES = ("R-data", "R-successor")
 
 def against(stuck: Machine, poll: Poll, action: Action = Action.DELETE, rules: tuple[str, ...] = RULES) -> list[str]:
     case = Case(stuck, Rung(action, ""), poll, LeaseState(), Round(poll.now, {}, {}))
-    return [f"[{each.rule}] {each.text}" for each in objections(case) if each.rule in rules]
+    return [f"[{each.rule}] {each.advised}" for each in objections(case) if each.rule in rules]

@@ -95,7 +95,7 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "check": (failing_check, "A health check holds the rollout.", "any soak time and checks of storage-4"),
     "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
     "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
-    "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "if its host is lost"),
+    "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "If the host of"),
     "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "Do not submit a run"),
     "hold": (on_hold, "An operator has put the rollout on hold.", "annotate cluster homelab capi-rollout/hold-"),
 }
@@ -112,7 +112,7 @@ def test_explain_leads_with_one_sentence_and_keeps_lines_short_and_commands_apar
     assert all(line.split()[0] in ("capi-rollout", "kubectl", "argo", "talosctl") for line in commands)
     assert not any("namespace storage" in line for line in commands), "foreign text offers no command"
     assert max(len(line) for line in lines if line not in commands) <= 204
-    advised = text.partition("Last resort")[0].partition("Details:")[0]
+    advised = text.partition("What to do:")[2].partition("\n\n")[0]
     assert not any(word in advised for word in ("gate open", "patch rolloutpermit", "delete machine"))
 
 

@@ -8,13 +8,11 @@ import pytest
 import typer
 
 from guards import __version__
-from guards.core.verdict import Finding
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import GATE_LIVE
 from tests.support.cli.fixtures import Run
 from workflows.__main__ import main
 from workflows.cli import app
-from workflows.live.advice import split_commands
 from workflows.terminal import program
 
 
@@ -48,12 +46,6 @@ def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_o
         assert program.as_typed(program.as_typed(f"capi-rollout {verb}")) == f".venv/bin/python -m workflows {verb}"
     for text in ("kubectl get sensor capi-rollout -o yaml", "Sensor argo/capi-rollout runs", GATE_LIVE):
         assert program.as_typed(text) == text
-
-
-@pytest.mark.parametrize("name", ["capi-rollout", "python -m workflows"])
-def test_suggested_command_is_found_in_a_message_whether_it_starts_with_capi_rollout_or_python_m(name: str) -> None:
-    finding = Finding("approval", f"Role capi-rollout waits; to continue: {name} approve --cluster lab")
-    assert split_commands(finding)[1] == (f"{name} approve --cluster lab",)
 
 
 def test_suggested_command_omits_empty_arguments() -> None:

@@ -21,11 +21,9 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
     (insight,) = (each for each in document(now).insights if each.rule == rule)
     assert (insight.level, "homelab-cp-1" in insight.what, cause in insight.what) == ("warning", True, True)
     text, commands = explanation(now)
-    assert (text.startswith("homelab-cp-1 "), f"[{rule}]" in text, insight.what.endswith(commands[0])) == (
-        True,
-        True,
-        True,
-    )
+    assert text.startswith("homelab-cp-1 ")
+    assert f"[{rule}]" in text
+    assert insight.commands == commands[:1]
 
 
 @pytest.mark.thorough

@@ -36,7 +36,7 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for found in changed.values():
         names = list(dict.fromkeys(item.name for item, _ in found))
         if len(names) > 1:
-            text = in_parallel(names, f"change since {since}", 1).text
+            text = in_parallel(names, f"change since {since}", 1).advised
             if len({place for _, place in found}) < len(names):
                 text = f"{text}; to do so, give each pool a class of its own in the ClusterClass first"
             for item, place in found:

@@ -67,7 +67,7 @@ def _pool(item: Object) -> Iterator[Finding]:
     for found in (*strategy_of(pool), *(size_of(pool, allow_two=False) if not workers else ())):
         where = (*root, *found.field) if found.field else _replicas_path(item)
         report, when = (warning, " before you scale it up from 0") if item.is_empty else (finding, "")
-        yield report(found.rule, item, item.place(*where), found.text + when)
+        yield report(found.rule, item, item.place(*where), found.advised + when)
 
 
 def written(item: Object) -> Pool:

@@ -16,6 +16,7 @@ from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import few
+from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
 
 DISCONNECTED, UNREADABLE = "disconnected", "unreadable"
 """The keys of the waits that concern no single Node."""
@@ -55,21 +56,27 @@ def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
     found, connect = poll.snapshot.heartbeats, commands.cli(poll, "connect")
     if found is None:
         if poll.memory.connected:
-            anew = f"{commands.cli(poll, 'stop')}; {commands.submit(poll)}"
-            reason = f"the cluster is no longer connected; next: {connect}; or, to roll without heartbeats: {anew}"
-            yield Wait("heartbeat", reason, key=DISCONNECTED)
+            stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
+            ways = (
+                safe("connect the cluster again", connect),
+                new_run(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),
+            )
+            yield Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED, remedies=ways)
         return
     if found.error or found.is_outdated(poll.now):
-        reason = f"the Node Leases cannot be read ({found.error or 'no current result'}); next: restore the workload "
-        reason += f"cluster's API, or renew the access: {connect}; {_last_resort(poll)}"
-        yield Wait("heartbeat", reason, key=UNREADABLE)
+        reason = f"the Node Leases cannot be read ({found.error or 'no current result'})"
+        restore = safe("restore the workload cluster's API, or renew the access", connect)
+        yield Wait("heartbeat", reason, key=UNREADABLE, remedies=(restore, _ignoring(poll)))
         return
     pulses = [(m, found.pulse(m.node)) for m in poll.snapshot.machines if m is not going and _is_relied_on(m, poll)]
     if silent := [(machine, pulse) for machine, pulse in pulses if pulse in _CAUSES]:
         nodes = few(f"Node {m.node} of Machine {m.name} {_CAUSES[pulse]}" for m, pulse in silent)
-        reason = f"{nodes}, although Cluster API reports Ready; next: check its power, network and kubelet; if the "
-        reason += f"Machine stays Ready, bring Cluster API's controller back: {commands.CORE_CONTROLLER}; "
-        yield Wait("heartbeat", reason + _last_resort(poll), key=silent[0][0].uid)
+        remedies = (
+            safe(f"check the power, network and kubelet of Node {few(m.node for m, _ in silent)}"),
+            safe("if the Machine stays Ready, bring Cluster API's controller back", commands.CORE_CONTROLLER),
+            _ignoring(poll),
+        )
+        yield Wait("heartbeat", f"{nodes}, although Cluster API reports Ready", key=silent[0][0].uid, remedies=remedies)
     elif any(pulse is Pulse.AWAITED for _, pulse in pulses):
         yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE)
 
@@ -79,5 +86,6 @@ def _is_relied_on(machine: Machine, poll: Poll) -> bool:
     return bool(machine.node) and is_ready(machine) and not (is_departing(machine) or is_in_update(machine, poll))
 
 
-def _last_resort(poll: Poll) -> str:
-    return f"as a last resort, let later runs ignore heartbeats: {commands.unmark_connected(poll)}"
+def _ignoring(poll: Poll) -> Remedy:
+    """A later run may then remove a machine while another one is dead."""
+    return Remedy("let later runs ignore heartbeats", commands.unmark_connected(poll), Risk.DATA)

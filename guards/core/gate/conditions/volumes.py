@@ -1,7 +1,6 @@
 """The preconditions `local-volume` and `last-copy`. Unlike the others, they hold only the machine that has the data."""
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
@@ -15,6 +14,7 @@ from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll, is_ready
 from guards.core.verdict import Wait
 from guards.shared.preconditions import PER_MACHINE, how_to_waive, is_waived, parse_probes
+from guards.shared.remedies import Risk, Step, inspection, new_run, safe, several
 
 MOST_NAMED = 10
 """How many claims a run names for one removal. Its waits are stored in the Lease."""
@@ -78,15 +78,17 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     found = against_a_wipe(poll, pool, _not_updated_in_place(poll, pool, _could_go(poll, pool, removal)))
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
     rebuilding = any(each.departed_at for each in records)
-    restart = f"{commands.cli(poll, 'stop')}; {commands.submit(poll)}"
     for each in found[:MOST_NAMED]:
         failed = each.status is Status.FAILED
         text = each.text if failed else f"not checked: {each.text}"
+        remedies = list(each.remedies or [safe("fix the cause, so that the data survives the wipe")])
         if each.machine not in ("", *(m.name for m in removal.machines)):
-            first = "; ".join(commands.mark(poll, m.name) for m in removal.machines)
-            text += f"; the controller could pick {each.machine} instead; to prevent that: {first}"
-        text += f"; {how_to_waive(each.rule, each.name)}, then: {restart}"
-        wait = Wait(each.rule, text, key=f"{each.rule}/{each.name}")
-        yield replace(wait, urgent=failed and not (rebuilding and each.rule == "last-copy"))
+            text += f"; the controller could pick {each.machine} instead"
+            remedies += [several(f"make {removal} go first", (commands.mark(poll, m.name) for m in removal.machines))]
+        waive = Step(how_to_waive(each.rule, each.name)), Step("stop the run", commands.cli(poll, "stop"))
+        remedies += [new_run(commands.submit(poll), *waive, loss=Risk.DATA)]
+        urgent = failed and not (rebuilding and each.rule == "last-copy")
+        yield Wait(each.rule, text, key=f"{each.rule}/{each.name}", remedies=tuple(remedies), urgent=urgent)
     if more := found[MOST_NAMED:]:
-        yield Wait(more[0].rule, f"{len(more)} more volumes; to list them: {commands.cli(poll, 'plan')}", key="more")
+        listing = inspection("list all the volumes", commands.cli(poll, "plan"))
+        yield Wait(more[0].rule, f"{len(more)} more volumes", key="more", remedies=(listing,))

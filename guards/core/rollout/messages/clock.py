@@ -9,9 +9,11 @@ from guards.core.rollout.tracking.clock_skew import JUMPING_LIMIT, dated_ahead
 from guards.core.verdict import Finding
 from guards.core.wording import names
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, Risk
+from guards.shared.remedies import Purpose, Remedy, Risk
 
-_COMPARE = Remedy("compare the clocks of the management cluster (chronyc tracking, talosctl time)", "", Risk.NOTHING)
+COMPARE_CLOCKS = Remedy(
+    "compare the clocks of the management cluster (chronyc tracking, talosctl time)", "", Risk.NOTHING
+)
 
 
 def clock_findings(poll: Poll) -> Iterator[Finding]:
@@ -22,11 +24,11 @@ def clock_findings(poll: Poll) -> Iterator[Finding]:
             f"the API server's clock has jumped: object ages are measured from {memory.ages_since:%H:%M:%S} UTC, and "
             f"the run fails if it is still jumping at {memory.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC"
         )
-        yield Finding("clock", text, remedies=(_COMPARE,))
+        yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
     if early := dated_ahead(poll):
         until = max(m.ready_since or m.created_at for m in early)
         text = f"the status of {names(early)} is dated in the future: timers wait until {until:%Y-%m-%d %H:%M:%S} UTC"
-        yield Finding("clock", text, remedies=(_COMPARE,))
+        yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
     yield from _prolonged_overrides(poll)
 
 
@@ -35,7 +37,7 @@ def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
     clock = poll.memory.clock
     if clock.jumped_at is None or not clock.set_back:
         return
-    close = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING)
+    close = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)
     for each in gate_of(poll.snapshot).overrides:
         if each.expires_at and (each.at is None or each.at <= clock.jumped_at + clock.set_back):
             text = f"its override may end {format_duration(clock.set_back)} late, because the clock was set back"

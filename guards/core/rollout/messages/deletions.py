@@ -7,6 +7,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
+from guards.shared.remedies import Remedy, inspection
 from guards.shared.values import Deletion
 
 
@@ -15,22 +16,23 @@ def deletion_findings(poll: Poll) -> Iterator[Finding]:
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         for deletion in pool.deletions:
             if deletion.stage:
-                yield Finding(deletion.stage, _text(deletion, pool, poll), f"Machine {deletion.machine}")
+                text, remedies = _stage(deletion, pool, poll)
+                yield Finding(deletion.stage, text, f"Machine {deletion.machine}", remedies=remedies)
 
 
-def _text(deletion: Deletion, pool: Pool, poll: Poll) -> str:
+def _stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:
     detail = f" ({deletion.detail})" if deletion.detail else ""
     match deletion.stage:
         case "drain":
-            return "is being drained" + (", without a timeout" if deletion.endless_drain else "")
+            return "is being drained" + (", without a timeout" if deletion.endless_drain else ""), ()
         case "quorum-hold":
             peers = (m for m in poll.snapshot.machines_in(pool) if m.name != deletion.machine)
             nodes = ",".join(m.addresses[0] if m.addresses else m.name for m in peers)
-            return (
-                f"is held by the provider to keep etcd's quorum{detail}; do not remove the hook; "
-                f"repair the other members: talosctl -n {nodes} service etcd"
-            )
+            text = f"do not remove the hook of {deletion.machine}, but repair the other members"
+            repair = inspection(text, f"talosctl -n {nodes} service etcd")
+            return f"is held by the provider to keep etcd's quorum{detail}", (repair,)
         case "unserved-hook":
             describe = commands.kubectl(poll, f"describe {pool.kind.lower()} {pool.name}")
-            return f"waits at an etcd hook that is not being served{detail}; check the provider's pod and: {describe}"
-    return f"waits for the provider to remove its etcd member{detail}"
+            check = inspection(f"check the provider's pod and {pool}", describe)
+            return f"waits at an etcd hook that is not being served{detail}", (check,)
+    return f"waits for the provider to remove its etcd member{detail}", ()

@@ -14,6 +14,7 @@ from guards.core.gate.plan import Turn, is_any_unavailable, plan, wanted
 from guards.core.poll import Poll, is_ready
 from guards.core.verdict import Finding
 from guards.parameters import BudgetScope, Scope
+from guards.shared.remedies import new_run
 
 
 def has_repairs(poll: Poll) -> bool:
@@ -64,5 +65,5 @@ def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]
         for removal in (each for each in turn.removals if each.machines and goes_first(poll, turn.pool, each)):
             retry = hold == "replacement" and is_retry(poll, removal)
             if retry or (hold == "budget" and shared) or (first and first.waits and first.waits[0].urgent):
-                submit = commands.submit(poll, scope=Scope.ALL)
-                yield Finding("new-run", f"{removal} must be replaced first; next: {submit}", str(turn.pool))
+                run = new_run(commands.submit(poll, scope=Scope.ALL))
+                yield Finding("new-run", f"{removal} must be replaced first", str(turn.pool), remedies=(run,))

@@ -9,8 +9,10 @@ from collections.abc import Iterator
 from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.parameters import Scope
+from guards.shared.remedies import Remedy, Risk, safe
 
 MAX_SURGE, MAX_UNAVAILABLE = ("rollingUpdate", "maxSurge"), ("rollingUpdate", "maxUnavailable")
+_NO_SURGE = safe("set maxSurge to 0 in git")
 
 
 def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
@@ -48,9 +50,10 @@ def strategy_of(pool: Pool) -> Iterator[Finding]:
         yield Finding(
             "strategy",
             f"rollout strategy is {pool.strategy.type}, must be RollingUpdate "
-            f"({pool.strategy.type} replaces nothing by itself); set it in git",
+            f"({pool.strategy.type} replaces nothing by itself)",
             str(pool),
             ("type",),
+            (safe("set the strategy to RollingUpdate in git"),),
         )
     else:
         check = _control_plane_strategy if pool.scope is Scope.CONTROL_PLANE else _workers_strategy
@@ -62,9 +65,10 @@ def _control_plane_strategy(pool: Pool) -> Iterator[Finding]:
     if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):  # no value suits a single machine
         yield Finding(
             "max-surge",
-            f"maxSurge is {_seen(surge, 1)}, must be 0 (there is no spare machine); set it to 0 in git",
+            f"maxSurge is {_seen(surge, 1)}, must be 0 (there is no spare machine)",
             str(pool),
             MAX_SURGE,
+            (_NO_SURGE,),
         )
 
 
@@ -77,17 +81,18 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
         yield Finding(
             "max-surge",
             f"maxSurge is {_seen(pool.strategy.max_surge, 1)}{_resolved(surge, pool)}, "
-            "must be 0 (there is no spare machine); set it to 0 in git",
+            "must be 0 (there is no spare machine)",
             str(pool),
             MAX_SURGE,
+            (_NO_SURGE,),
         )
     if unavailable != 1:
         yield Finding(
             "max-unavailable",
-            f"maxUnavailable is {_seen(pool.strategy.max_unavailable, 0)}{_resolved(unavailable, pool)}, "
-            "must be 1; set it to 1 in git",
+            f"maxUnavailable is {_seen(pool.strategy.max_unavailable, 0)}{_resolved(unavailable, pool)}, must be 1",
             str(pool),
             MAX_UNAVAILABLE,
+            (safe("set maxUnavailable to 1 in git"),),
         )
 
 
@@ -97,24 +102,21 @@ def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
     A single machine cannot be replaced without a spare server. With two, etcd tolerates no failure, so two are accepted
     only if `allow_two` is set.
     """
-    what = f"replicas is {pool.replicas}"
+    what = f"replicas is {pool.replicas}, must be 3 or more"
     if pool.replicas < 2:
-        never = (
-            "must be 3 or more: a single machine needs a spare to be replaced; for the workers only: --scope workers"
-        )
-        yield Finding("control-plane-size", f"{what}, {never}", str(pool))
+        text = f"{what}: a single machine needs a spare to be replaced"
+        workers = safe("to roll out only the workers, submit with --scope workers")
+        yield Finding("control-plane-size", text, str(pool), remedies=(workers,))
     elif pool.replicas == 2 and not allow_two:
-        yield Finding(
-            "control-plane-size",
-            f"{what}, must be 3 or more: etcd cannot tolerate a failure during the rollout; "
-            "submit with --allow-two-control-planes if you accept that",
-            str(pool),
-        )
+        text = f"{what}: etcd cannot tolerate a failure during the rollout"
+        allow = Remedy("submit with --allow-two-control-planes if you accept that", loss=Risk.QUORUM)
+        yield Finding("control-plane-size", text, str(pool), remedies=(safe("scale the control plane to 3"), allow))
 
 
 def in_parallel(deployments: list[str], are: str, allowed: int) -> Finding:
     return Finding(
         "parallel-deployments",
         f"{len(deployments)} MachineDeployments {are} ({', '.join(deployments)}) and would roll in parallel, "
-        f"{allowed} allowed; change one per commit",
+        f"{allowed} allowed",
+        remedies=(safe("change one per commit"),),
     )

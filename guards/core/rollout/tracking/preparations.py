@@ -114,5 +114,5 @@ def _obstacles(poll: Poll, name: str) -> list[Wait]:
         for removal in turn.removals:
             if removal not in turn.allowed and any(machine.name == name for machine in removal.machines):
                 waits = [each for each in turn.waits if each.before == str(removal)]
-                return waits or ([Wait(turn.hold.rule, turn.hold.text)] if turn.hold else [])
+                return waits or ([Wait(turn.hold.rule, turn.hold.text)] if turn.hold and turn.hold.rule else [])
     return []

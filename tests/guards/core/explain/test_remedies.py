@@ -3,10 +3,11 @@
 import pytest
 
 from guards.core.explain.findings import manual_repairs
-from guards.core.explain.remedies import advice
+from guards.core.explain.remedies import remedies
+from guards.shared.remedies import Risk
+from guards.shared.sentences import advised
 from tests.support.core.builders import after
 from tests.support.gate.polls import STATES, cases, make_poll
-from workflows.live.advice import remedy_steps
 
 ANNOTATE = "kubectl -n default annotate machine {} cluster.x-k8s.io/delete-machine{}"
 MARK, UNMARK = ANNOTATE.format("w-3", "=true"), ANNOTATE.format("w-1", "-")
@@ -25,20 +26,21 @@ LOST_HOST = {
 def test_lost_host_is_scaled_away_only_once_its_machine_is_certain_to_go(workers, annotations, monkeypatch):
     monkeypatch.setitem(STATES, "ancient", {"created_at": after(-365 * 86_400)})
     poll = make_poll(w=workers, w_pool={"deletion_order": "Oldest"})
-    steps = remedy_steps(poll)
+    steps = next(each.steps for each in remedies(poll) if any("set replicas" in step.text for step in each.first))
     scaling = next(place for place, step in enumerate(steps) if "set replicas of MachineDeployment w to 2" in step.text)
-    assert [each for step in steps[:scaling] for each in step.commands if " annotate " in each] == annotations
-    assert ("may take a worker with data (w-1)" in advice(poll, "")) == bool(annotations)
+    assert [step.command for step in steps[:scaling]] == annotations
+    assert ("may take a worker with data (w-1)" in advised("", remedies(poll))) == bool(annotations)
 
 
 @pytest.mark.parametrize("state", ["new+degraded", "new+broken", "old+broken"])
 def test_deleting_the_only_control_plane_machine_is_never_offered(state):
     poll = make_poll(cp=state, cp_pool={"replicas": 1, "etcd_healthy": False})
-    text = " ".join([advice(poll, ""), *map(str, manual_repairs(poll))])
+    text = " ".join([advised("", remedies(poll)), *map(str, manual_repairs(poll))])
     assert "delete machine" not in text
     assert "cp-1 is the only control-plane machine" in text
 
 
 def test_override_of_an_unavailable_worker_says_that_it_can_lose_data():
-    text = advice(make_poll(w="old+degraded old old"), "")
-    assert "skips its checks and hooks and can lose its data: capi-rollout gate open" in text
+    (override,) = (each for each in remedies(make_poll(w="old+degraded old old")) if " gate open " in each.command)
+    assert override.loss is Risk.DATA
+    assert "can lose its data" in override.text

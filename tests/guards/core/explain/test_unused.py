@@ -31,7 +31,10 @@ def control_plane(seconds, pool, name="cp-1", **changes):
 
 CAUSES = {
     "just-granted": (workers(9), None),
-    "back-off": (workers(10), ("back-off", "for up to 17m; to retry now: kubectl -n default annotate")),
+    "back-off": (
+        workers(10),
+        ("back-off", "for up to 17m; next: make the controller retry now: kubectl -n default annotate"),
+    ),
     "longest-back-off": (workers(17 * 60), BACK_OFF),
     "overdue": (workers(17 * 60 + 1), ("unused-permit", "-n capi-system logs deployment/capi-controller-manager")),
     "within-the-sync-period": (workers(90, sync_period="1m"), ("back-off", "for up to 1m30s")),
@@ -66,8 +69,8 @@ def test_message_gives_the_likely_reason_why_a_controller_has_not_used_its_permi
     found = list(unused_permits(make_poll(**state)))
     assert [each.rule for each in found] == ([expected[0]] if expected else [])
     for each in found:
-        assert expected[1] in each.text
-        assert "delete-machine" not in each.text
+        assert expected[1] in each.advised
+        assert "delete-machine" not in each.advised
         assert ("back" in each.text) is (each.rule == "back-off")
 
 
@@ -84,14 +87,14 @@ def test_run_suggests_the_delete_machine_annotation_to_steer_the_provider_to_the
 ):
     (found,) = unused_permits(make_poll(**state))
     assert found.rule == rule
-    assert found.text.endswith(f"annotate machine {machine} cluster.x-k8s.io/delete-machine{change}")
+    assert found.advised.endswith(f"annotate machine {machine} cluster.x-k8s.io/delete-machine{change}")
 
 
 @pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])
 def test_message_about_an_unused_permit_suggests_reading_the_logs_of_the_providers_controller(provider):
     pool = {"provider": provider, "kind": registry.of_provider(provider).kind.name}
     (found,) = unused_permits(make_poll(**control_plane(3600, pool)))
-    assert " logs deployment/" in found.text
+    assert " logs deployment/" in found.advised
 
 
 @pytest.mark.parametrize("period", ["0s", "1s", "1h"])

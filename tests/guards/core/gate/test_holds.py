@@ -35,20 +35,26 @@ def check(name, state, expected):
     else:
         assert hold is not None
         assert hold.rule == expected[0], hold
-        assert expected[1] in hold.text
+        assert expected[1] in hold.advised
 
 
 ALWAYS = {
     "nothing": ({}, None),
-    "no-permit-object": ({"missing": "it is gone"}, ("gate", "it is gone; next: capi-rollout doctor")),
+    "no-permit-object": (
+        {"missing": "it is gone"},
+        ("gate", "it is gone; next: check the installation: capi-rollout doctor"),
+    ),
     "ungated": ({"w_pool": {"ungated": "no label"}}, ("gate", "no label")),
     "open": ({"overrides": [override("MachineDeployment", "w")]}, ("override", "is open and")),
     "exempt": ({"w_pool": {"exempt": True}}, ("override", "is exempt and")),
     "strategy": ({"w_pool": {"wrong_strategy": "maxSurge is 1"}}, ("strategy", "maxSurge is 1")),
     "overridden": ({"overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ("override", "operator")),
     "scope": ({"scope": "control-plane"}, ("scope", f"{SUBMIT} --scope workers")),
-    "restored": ({"memory": {"restored": "Machines"}}, ("new-run", f"restored; next: {SUBMIT}")),
-    "hold": ({"cluster": {"marks": {"capi-rollout/hold": ""}}}, ("hold", f"homelab capi-rollout/hold-; {SUBMIT}")),
+    "restored": ({"memory": {"restored": "Machines"}}, ("new-run", f"restored; next: start a run: {SUBMIT}")),
+    "hold": (
+        {"cluster": {"marks": {"capi-rollout/hold": ""}}},
+        ("hold", f"homelab capi-rollout/hold-; then start a run: {SUBMIT}"),
+    ),
     "cluster-paused": ({"cluster": {"paused": True}}, ("paused", "Cluster homelab is paused")),
     "parked": ({"x": OLD, "w_pool": {"paused": ("MachineDeployment w",)}}, ("paused", "MachineDeployment w is")),
     "unreachable": ({"cluster": {"remote_connection": Ready.UNKNOWN}}, ("unknown", "connection")),
@@ -154,7 +160,7 @@ def pinned(template, uid="uid-w"):
     return {"memory": {"pinned": {uid: Pin("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
 
 
-CHANGED = ("new-run", f"changed during this run; unless the trigger has queued a run: {SUBMIT}")
+CHANGED = ("new-run", f"changed during this run; next: start a run, unless the trigger has queued one: {SUBMIT}")
 TEMPLATES = {
     "same": ("w", pinned("b"), None),
     "changed": ("w", pinned("a"), CHANGED),
@@ -190,7 +196,7 @@ BUDGET = {
     "other-scope": ("cp", {"w": "rebooting new new orphaned+off"}, None),
     "shared": ("cp", {"w": "rebooting new new"} | SHARED, ("budget", "waiting for MachineDeployment w (")),
     "degraded-member": ("cp", {"cp": DEGRADED} | SHARED, None),
-    "cycle": ("cp", STRANDED, ("cycle", f"{SUBMIT} --budget-scope scope; for one machine: {OPEN} cp-1 ")),
+    "cycle": ("cp", STRANDED, ("cycle", f"{SUBMIT} --budget-scope scope; or as a last resort, permit")),
     "cycle-names-the-pool": ("cp", STRANDED, ("cycle", "MachineDeployment w lacks a machine")),
     "repair-in-this-run": ("cp", {"w": BROKEN} | SHARED, ("budget", "MachineDeployment w")),
     "two-repairs-in-a-budget-of-two": ("w", {"w": "old+degraded old+degraded old"} | TWO, None),
@@ -240,7 +246,7 @@ REPLACEMENTS = {
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
     "never-ready-successor": ("cp", UPGRADE | {"w": HOSTLESS, "records": [record("w", "w-1", was_ready=False)]}, None),
-    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"one by one; for one machine: {OPEN} cp-1 ")),
+    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"starting with cp-1: {OPEN} cp-1 ")),
     "rebooting-successor": ("cp", UPGRADE | {"w": "old+rebooting old old"}, ("replacement", "w-1 is open")),
     "up-to-date-successor": (
         "cp",
@@ -258,8 +264,12 @@ REPLACEMENTS = {
     "open-pool-and-broken-member": ("cp", OPENED | CP_SOAKS | {"cp": BROKEN}, None),
     "open-pool-and-broken-worker": ("x", OPENED | WORKERS_SOAK | {"x": BROKEN}, ROLLS),
     "exempt-pool": ("w", {"cp": OLD, "cp_pool": {"exempt": True}, "w": BROKEN} | WORKERS_SOAK, None),
-    "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"together: {OPEN} w-1 ")),
-    "surge": ("w", {"w": "old old old new", "canary": SOAK}, ("scale-down", "Set replicas to 4 in git")),
+    "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"checks and hooks: {OPEN} w-1 ")),
+    "surge": (
+        "w",
+        {"w": "old old old new", "canary": SOAK},
+        ("scale-down", "set replicas of MachineDeployment w to 4 in git"),
+    ),
     "scale-down-of-two": ("w", {"w": "old old old old", "canary": SOAK} | TWO, None),
     "scale-down-no-soak": ("w", {"w": "old old old old"}, None),
 }

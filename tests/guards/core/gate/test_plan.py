@@ -145,7 +145,7 @@ def test_run_ends_if_the_next_removal_is_blocked_by_something_that_waiting_canno
 
 def test_control_plane_only_run_suggests_scope_all_if_a_new_worker_must_be_replaced_again():
     submit = "capi-rollout submit --cluster homelab --cluster-namespace default --scope all"
-    assert dead_end(make_poll(**REPLACED_AGAIN)).text == f"w-1 must be replaced first; next: {submit}"
+    assert dead_end(make_poll(**REPLACED_AGAIN)).advised == f"w-1 must be replaced first; next: start a run: {submit}"
 
 
 @pytest.mark.parametrize("rule", ["hold", "new-run", "version-skew", "cycle", "no-window", "scale-down"])

@@ -51,7 +51,7 @@ def test_removing_a_broken_machine_needs_no_approval_unless_another_replacement_
 def test_a_suspended_workflow_waits_for_argo_resume() -> None:
     poll = make_poll(memory=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
     (wait,) = waits(poll, WORKER_POOL, removal(W_2))
-    assert (wait.key, wait.command) == ("argo", "argo resume -n argo run-1")
+    assert (wait.key, wait.remedies[0].command) == ("argo", "argo resume -n argo run-1")
     assert waits(make_poll(), WORKER_POOL, removal(W_2)) == ()
 
 

@@ -9,6 +9,7 @@ from guards.core.outcomes import Outcome
 from guards.core.preconditions.host_supply import host_outcomes
 from guards.core.preconditions.hosts import Claim, Host, HostState, Inventory, Problem, Template
 from guards.parameters import Scope
+from guards.shared.sentences import advised
 from tests.support.core.builders import deleting, machine, old, pool, snapshot, starting
 
 CP, WORKERS = pool(Scope.CONTROL_PLANE), pool(Scope.WORKERS)
@@ -69,7 +70,9 @@ def test_host_power_precondition_also_checks_the_machines_of_an_outdated_machine
 def test_failed_host_check_names_the_host_the_machine_the_cause_and_the_fix() -> None:
     (found,) = evaluate(dead="w-3")
     assert (found.pool, found.name, found.machine) == (str(WORKERS), "w-3", "w-3")
-    assert [word for word in ("Server w-3", BROKEN.cause, BROKEN.fix) if word not in found.text] == []
+    assert [
+        word for word in ("Server w-3", BROKEN.cause, BROKEN.fix) if word not in advised(found.text, found.remedies)
+    ] == []
 
 
 def test_each_machine_whose_host_cannot_be_reused_needs_its_own_spare_host() -> None:

@@ -47,7 +47,7 @@ def test_message_about_an_unsupported_rollout_strategy_names_both_max_surge_and_
     control_plane, workers = applied(snapshot(pools=(CP_POOL, pool(WORKERS, strategy=SURGING)))).pools
     assert control_plane == CP_POOL
     assert workers.wrong_strategy.startswith("maxSurge is 1")
-    assert "in git; maxUnavailable is 2" in workers.wrong_strategy
+    assert "machine); maxUnavailable is 2" in workers.wrong_strategy
 
 
 @pytest.mark.parametrize(("left", "unfinished"), [(1, ()), (1, ("old has 1 replica",)), (0, ("old has 1 replica",))])

@@ -96,9 +96,9 @@ def test_different_results_of_the_same_run_get_different_notification_ids() -> N
 
 
 def test_stall_notification_includes_the_findings_that_block_remediation() -> None:
-    verdict = Verdict(None, "waiting.", (Finding("R-hold", "held"), Finding("G6", "a stranger")))
+    verdict = Verdict(None, "waiting", (Finding("R-hold", "held"), Finding("G6", "a stranger")))
     (message,) = news(at(after(1900)), verdict, Scope.WORKERS, ())
-    assert message.text.endswith("waiting. held [R-hold] a stranger [G6]")
+    assert message.cause.endswith("waiting; held [R-hold]; a stranger [G6]")
 
 
 def test_final_notifications_that_differ_only_at_the_end_of_a_long_message_get_the_same_id() -> None:

@@ -24,7 +24,7 @@ def result(*steps, entrypoint="Failed"):
 @pytest.mark.parametrize("before", [[GO], [GO, CONTROL_PLANE]], ids=["after-preflight", "after-control-plane"])
 @pytest.mark.parametrize(("kind", "phase"), [("Pod", "Failed"), ("Retry", "Error"), ("HTTP", "Failed")])
 def test_run_fails_and_names_the_step_if_a_step_that_the_user_added_fails(before, kind, phase):
-    message = f"step storage ended as {phase}: exit code 7; next: argo logs -n argo run"
+    message = f"step storage ended as {phase}: exit code 7; next: find the cause and fix it: argo logs -n argo run"
     assert result(*before, added("storage", phase, kind)) == Result(Exit.BUG, message)
 
 

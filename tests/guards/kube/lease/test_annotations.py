@@ -25,6 +25,7 @@ from guards.core.run_state import Rank, RunState
 from guards.kube.lease.annotations import LIMIT, annotations, fits, lease_state_of
 from guards.parameters import Scope
 from guards.shared.hooks import Phase
+from guards.shared.remedies import Purpose, Risk
 from guards.shared.stages import Stage
 from tests.support.core.builders import (
     CP,
@@ -63,6 +64,7 @@ def filled(hint: Any, number: int = 1) -> Any:
     plain = {
         datetime: after(-number), timedelta: timedelta(seconds=number), str: f"text {number}", bool: True, int: number,
         Scope: WORKERS, Rank: Rank(1 + number % 2), Phase: list(Phase)[number % 4], Stage: list(Stage)[number % 8],
+        Risk: Risk.QUORUM, Purpose: Purpose.RUN,
     }  # fmt: skip
     return plain[hint]
 

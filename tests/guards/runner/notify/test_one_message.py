@@ -37,7 +37,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
 
 def test_undelivered_final_notification_is_retried_for_a_minute_and_each_retry_is_marked_as_a_repeat() -> None:
     clock, receiver = StandingClock(NOON), Mock(**{"send.return_value": "it is away"})
-    assert notify.tell_end(clock, receiver, ASKED, END, None) == "; notification not sent: it is away"
+    assert notify.tell_end(clock, receiver, ASKED, END, None) == "notification not sent: it is away"
     assert [call.args[0].repeat for call in receiver.send.call_args_list] == [False, *[True] * 6]
     assert clock.now() == after(60)
 
@@ -53,7 +53,7 @@ def test_run_with_nothing_to_roll_out_does_not_warn_about_an_undelivered_final_n
 
 @pytest.mark.parametrize(
     ("answers", "suffix"),
-    [([None] * 7, ""), ([None, *["it is away"] * 6], ""), (["it is away"] * 7, "; notification not sent: it is away")],
+    [([None] * 7, ""), ([None, *["it is away"] * 6], ""), (["it is away"] * 7, "notification not sent: it is away")],
 )
 def test_notification_of_a_failed_run_is_sent_to_alertmanager_repeatedly_for_a_minute(
     answers: list[str | None], suffix: str

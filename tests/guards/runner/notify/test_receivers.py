@@ -53,8 +53,8 @@ def test_notification_requests_for_each_receiver_match_the_golden_file(receiver:
     assert text == golden.read_text()
 
 
-def failed(text: str) -> Message:
-    return next(replace(each, text=text) for each in messages() if each.event is Event.FAILED)
+def failed(text: str, commands: tuple[str, ...] = BRAKE) -> Message:
+    return last_message(ASKED, Result(Exit.REFUSED, text, commands=commands), NOON)
 
 
 def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -> None:
@@ -62,7 +62,7 @@ def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -
     ntfy = request(Notify.NTFY, URLS[Notify.NTFY], "", message).body["message"]
     discord = request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]
     assert len(ntfy.encode()) == 4095
-    assert len(discord) == DISCORD_LIMIT
+    assert len(discord.encode()) == DISCORD_LIMIT
     assert ntfy.endswith(message.commands[0])
     assert discord.endswith(f"{message.commands[0]}\n```")
 
@@ -123,7 +123,7 @@ def test_building_a_notification_for_an_invalid_url_raises_value_error(url: str)
     [(Notify.NTFY, "one\ntwo"), (Notify.SLACK, "one```\n```two"), (Notify.DISCORD, "one\n```\n```sh\ntwo")],
 )
 def test_each_command_gets_its_own_line_or_code_block(receiver: Notify, both: str) -> None:
-    body = request(receiver, URLS[receiver], "", replace(failed("x"), commands=("one", "two"))).body
+    body = request(receiver, URLS[receiver], "", failed("x", ("one", "two"))).body
     assert json.dumps(both).strip('"') in json.dumps(body)
 
 

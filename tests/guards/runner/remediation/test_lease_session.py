@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from guards.core.checkpoint import lasting_part
-from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State
+from guards.core.lease_state import LONGEST_SENTENCE, Action, LastRun, LeaseState, RemediationRecord, State
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
@@ -22,7 +22,7 @@ from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Conflict, Forbidden, KubeError, Malformed, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.runner.session import LONGEST_SENTENCE, LeaseSession, release
+from guards.runner.session import LeaseSession, release
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from tests.support.core.builders import down, machine, old, pool, snapshot
@@ -245,7 +245,7 @@ def test_summary_lists_only_remediation_actions_of_this_run() -> None:
     mine = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.PROVEN)
     acts = (mine, replace(mine, machine="w-2", uid="uid-w-2", run="uid-2"), replace(mine, action=Action.DELETE))
     pod.session.fence.write(LeaseState(acts=acts))
-    assert pod.session.summary_of_acts() == f"; this run did: {mine}, {acts[2]}"
+    assert pod.session.summary_of_acts() == f"this run did: {mine}, {acts[2]}"
 
 
 def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_for_three_polls() -> None:
@@ -383,7 +383,7 @@ def test_report_step_stores_the_runs_outcome_in_the_lease(exit: Exit, kept: int 
     found = Pod(pod.bench).session.fence.peek()[0].outcome
     assert found is not None
     assert found.exit == kept
-    assert len(found.sentence) == (LONGEST_SENTENCE if kept else len(SILENT))
+    assert len(found.sentence.encode()) == (LONGEST_SENTENCE if kept else len(SILENT))
     assert (found.run, found.workflow) == (UID, RUN)
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from guards.checks.expression import Expression
 from guards.shared.check_specs import ObjectCheck
+from guards.shared.sentences import advised
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, copies_of
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, WIPED, World, ready
@@ -44,7 +45,8 @@ def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_nod
     change(world := World().cluster(*nodes.split()))
     last = copies(world).last
     assert [f"{each.node}:{each.name.removeprefix('db/')}" for each in last] == expected.split()
-    assert all(text in each.text and "kubectl -n db" in each.text for each in last)
+    assert all(text in advised(each.text, each.remedies) for each in last)
+    assert all(each.remedies[0].command.startswith("kubectl -n db") for each in last)
 
 
 def test_the_instances_of_another_cluster_are_no_copies() -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.shared.sentences import advised
 from guards.shared.storage import Disks
 from guards.storage.longhorn.reading import SETTING
 from tests.guards.storage.longhorn.world import EARLIER, FAST, World
@@ -12,7 +13,8 @@ def held(world: World) -> list[str]:
 
 
 def text(world: World) -> str:
-    return world.copies().last[0].text
+    last = world.copies().last[0]
+    return advised(last.text, last.remedies)
 
 
 def test_covers_the_claims_that_exist() -> None:
@@ -30,7 +32,7 @@ def test_single_replica_holds_only_its_machine_until_there_is_a_second(state: st
     world = World()
     world.volume("data", "w1", state=state, dataLocality=locality)
     assert held(world) == ["w1 app/data"]
-    assert ("stop its workload" in text(world)) == ((state, locality) == ("attached", "strict-local"))
+    assert ("stop the workload" in text(world)) == ((state, locality) == ("attached", "strict-local"))
 
     world.type(text(world))
 

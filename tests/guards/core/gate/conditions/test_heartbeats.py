@@ -61,7 +61,7 @@ def test_anything_but_a_fresh_heartbeat_withholds_permits_and_success(poll, caus
     (wait,) = held(poll)
     assert (wait,) == heartbeats_to_succeed(poll)
     assert (cause in wait.text, lacks_heartbeat(wait), wait.urgent) == (True, needs_a_person, False)
-    assert ("; next: " in wait.text, " patch secret " in wait.text) == (needs_a_person, needs_a_person)
+    assert (" patch secret " in wait.finding.advised) == needs_a_person
 
 
 def test_a_silent_machine_may_go_alone_but_takes_no_other_with_it() -> None:
@@ -109,8 +109,8 @@ def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> 
     poll = replace(poll, memory=note_connection(replace(poll, memory=memory)))
     (wait,) = held(poll)
     assert lacks_heartbeat(wait)
-    assert "no longer connected; next: capi-rollout connect --cluster homelab" in wait.text
-    assert "without heartbeats: capi-rollout stop --cluster homelab" in wait.text
+    assert "capi-rollout connect --cluster homelab" in wait.remedies[0].command
+    assert "capi-rollout stop --cluster homelab" in wait.remedies[1].commands[0]
 
 
 def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:

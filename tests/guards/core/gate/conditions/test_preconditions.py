@@ -269,7 +269,7 @@ def test_failed_precondition_of_a_worker_pool_also_blocks_the_control_plane(rule
     poll = probed(failed("w", rule), cp=OLD, w=OLD)
     hold = hold_of(poll, "cp")
     assert (permitted(poll), hold.rule, reasons(poll)) == ([], rule, [rule])
-    assert [each for each in ("the cause of thing", POOLS["w"], f"{rule}/thing") if each not in hold.text] == []
+    assert [each for each in ("the cause of thing", POOLS["w"], f"{rule}/thing") if each not in hold.advised] == []
 
 
 @pytest.mark.parametrize(("pool", "expected"), [("w", ["cp-1"]), ("cp", [])])
@@ -386,7 +386,7 @@ VERSION_FAILURES = {
 @pytest.mark.parametrize(("rule", "pools"), VERSION_FAILURES.items(), ids=list(VERSION_FAILURES))
 def test_failed_version_precondition_can_be_waived_with_the_waiver_that_its_message_suggests(rule, pools):
     (only,) = reasons_not_to_start(versioned(*pools))
-    (printed,) = re.findall(rf"{rule}/\S+", only.text)
+    (printed,) = re.findall(rf"{rule}/\S+", only.advised)
     for waive in (rule, printed):
         poll = versioned(*pools, waive=waive)
         assert (reasons(poll), len(permitted(poll))) == ([], 1), waive

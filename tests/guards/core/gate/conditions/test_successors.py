@@ -17,7 +17,7 @@ def assert_findings(findings, expected):
     findings = list(findings)
     assert [each.rule for each in findings] == [rule for rule, _ in expected]
     for finding, (_, text) in zip(findings, expected, strict=True):
-        assert text in finding.text
+        assert text in finding.advised
 
 
 NO_SUCCESSOR = {
@@ -32,7 +32,7 @@ NO_SUCCESSOR = {
     "pending-topology": ({"w_pool": {"pending": "upgrade is pending", "version": "v1.34.0"}}, [("order", "pending")]),
     "no-new-set": (
         {"w_pool": {"sets": (machine_set("w-old", 3),)}},
-        [("order", "--overwrite, and then: kubectl -n default describe machinedeployment w")],
+        [("order", "--overwrite; then check it: kubectl -n default describe machinedeployment w")],
     ),
     "unsupported": (UNSUPPORTED, []),
     "hosted": (UNSUPPORTED | AHEAD | {"cp": ""}, []),

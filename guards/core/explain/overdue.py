@@ -1,0 +1,67 @@
+"""The remedies for a wait that is urgent or has lasted too long. Notifications and `explain` show the same ones."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.hooks import is_due, round_of, subject_of
+from guards.core.gate.conditions.records import open_replacements, pool_of
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.plan import plan
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.verdict import Wait
+from guards.shared.remedies import Remedy, Step, by_loss, safe
+
+_REPAIRS = {
+    "check": "repair what the check reports, and the run continues",
+    "hook": "find out why the hook does not finish, or why it has to repeat",
+}
+
+
+def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+    """Return how to remove the cause of the wait, followed by how to skip it."""
+    repair = [safe(_REPAIRS[wait.rule])] if wait.rule in _REPAIRS else []
+    return by_loss((*(undo_hooks(poll, wait) or repair), *(wait.remedies or _skipping(poll, wait))))
+
+
+def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+    """Return the advice for a check that has failed since before hooks ran, or nothing for any other wait."""
+    if wait.rule != "check" or not (hooks := poll.memory.blamed.get(subject_of(wait))):
+        return ()
+    undo = Step(f"if the hooks {hooks} make the check fail, waiting does not help: undo their work")
+    change = "change the hooks or the check to keep that from recurring, export and apply, and stop and submit again"
+    return safe(change, "", undo), safe("if they are not the cause, repair what the check reports")
+
+
+def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
+    started = [each for each in open_replacements(poll) if each.departed_at]
+    for record in started:
+        if not wait.before and str(pool_of(poll, record) or record.pool) == wait.pool:
+            yield from closing(poll, record)
+        elif wait.rule == "hook" and is_due(poll, record):
+            yield from _skipping_hooks(poll, record)
+    removals = (each for turn in plan(poll) for each in turn.removals if str(each) == wait.before)
+    if machine := next((machine for removal in removals for machine in removal.machines), None):
+        skipped = "".join(f", and {each.closing_discards}" for each in started[:2])
+        text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}{skipped}"
+        yield commands.overriding(poll, machine, text)
+
+
+def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
+    """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
+    stored = (each for each in gate_of(poll.snapshot).records.replacements if each.departed_at)
+    return next((each for each in stored if (each.name, each.departed) == (record.name, record.departed)), None)
+
+
+def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
+    """Return the remedies that skip a replacement's hooks or close it, each with what it discards.
+
+    There are none if the record was only inferred from the Machines, because every poll would infer it again.
+    """
+    stored = as_stored(poll, record)
+    return (*_skipping_hooks(poll, stored), commands.closing(poll, record)) if stored else ()
+
+
+def _skipping_hooks(poll: Poll, record: Replacement) -> Iterator[Remedy]:
+    for each in sorted(record.pending, key=lambda each: round_of(poll, each.machine) is None):
+        yield commands.skipping_hooks(poll, record, each.machine)
