@@ -30,7 +30,7 @@ class Revision:
 class Admission:
     """The simulated admission policy that gates one Cluster's machine removals, and its binding.
 
-    Without a binding, every write is admitted.
+    Without a binding, every write is admitted. tests/support/admission/table.py keeps it in step with the real policy.
     """
 
     def __init__(self, seconds: Callable[[], float], wall: Callable[[], datetime]) -> None:
@@ -76,41 +76,45 @@ class Admission:
             given = entry.get("grantedAt") or entry.get("at")
             return not (given and updating and updating.since >= datetime.fromisoformat(given))
 
-        return not self.bound or self._admits(machine, is_unspent, delete=delete)
+        return self._decides(machine.deleted is not None or self._admits(machine, is_unspent, delete=delete))
 
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
-        gated = self.gates_delete and ETCD_HOOK in machine.annotations
-        return not gated or self.admits_leaving(machine, delete=True)
+        if not self.gates_delete:
+            return True
+        is_free = ETCD_HOOK not in machine.annotations or _is_remediated(machine)
+        return self._decides(is_free or self.admits_leaving(machine, delete=True))
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
 
         `ready` is its number of Ready machines.
         """
-        if not self.bound:
-            return True
         pool, existing = machine_set.deployment, machine_set.status.get("replicas")
         unfilled = isinstance(existing, int) and replicas >= existing
         scales_down = pool.name in self.held and replicas < machine_set.replicas and not unfilled
-        if replicas >= min(machine_set.replicas, pool.replicas) and not scales_down:
-            return self.cached.status is not None  # parameterNotFoundAction: Deny rejects every update
+        removes = scales_down or replicas < min(machine_set.replicas, pool.replicas)
 
         def covers(entry: Object) -> bool:
             unchanged = entry.get("generation") == machine_set.generation and entry.get("ready", ready) == ready
             return unchanged and replicas >= entry["floor"]
 
-        return self._admits(machine_set, covers)
+        return self._decides(not removes or machine_set.deleted is not None or self._admits(machine_set, covers))
 
     def admits_current(self, pool: Pool, machine_set: str) -> bool:
         """Return whether the admission policy lets the MachineDeployment controller switch to this MachineSet, either
         by creating it or by giving it the highest revision.
         """
-        if not self.bound:
-            return True
-        status = self.cached.status
-        current = (status or {}).get("currentSets", {}).get(pool.name, machine_set)
-        return status is not None and (current == machine_set or self._is_open(pool) or self._is_untied(status))
+        status = self.cached.status or {}
+        current = status.get("currentSets", {}).get(pool.name, machine_set)
+        return self._decides(current == machine_set or self._is_open(pool) or self._is_untied(status))
+
+    def _decides(self, is_valid: bool) -> bool:
+        """Return whether a write that the policy matches is admitted.
+
+        Without the RolloutPermit none is, not even in an exempt pool: the binding denies before the policy is asked.
+        """
+        return not self.bound or (self.cached.status is not None and is_valid)
 
     def _is_untied(self, status: Object) -> bool:
         permits = (each for each in _unrevoked(status) if each["kind"] == "MachineSet")
@@ -162,6 +166,12 @@ class Admission:
             before = expiries.get((permit["uid"], permit.get("grantedAt")))
             if self._has_passed(before) and permit.get("expiresAt") != before:
                 raise Invalid(f"{denied} an expired permit cannot be renewed")
+
+
+def _is_remediated(machine: MachineRecord) -> bool:
+    """Return whether a MachineHealthCheck has handed the Machine to its owner."""
+    found = map(machine.conditions.get, ("HealthCheckSucceeded", "OwnerRemediated"))
+    return all(each is not None and each.status == "False" for each in found)
 
 
 def _unrevoked(status: Object) -> list[Object]:

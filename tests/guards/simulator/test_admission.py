@@ -1,6 +1,6 @@
 """Tests that the simulated admission policy and Cluster API controllers match the measured behaviour of the real ones.
 
-No workflow run takes part.
+No workflow run takes part. test_admission_cases.py has the single writes.
 """
 
 import pytest
@@ -40,14 +40,9 @@ def test_machine_deployments_observed_generation_lags_while_the_admission_policy
     assert len(removed(world)) == 6
 
 
-@pytest.mark.parametrize(
-    ("changes", "expected"),
-    [({}, ["w-1"]), ({"floor": 0}, ["w-1"]), ({"floor": 3}, []), ({"generation": 9}, []), ({"uid": "other"}, []),
-     ({"revokedAt": "2026-01-05T00:00:00Z"}, [])],
-)  # fmt: skip
-def test_only_a_valid_worker_permit_lets_a_machine_set_remove_one_machine(world, changes, expected):
-    permit_worker(world, **changes)
-    assert removed(world) == expected
+def test_worker_permit_lets_a_machine_set_remove_one_machine_whatever_its_floor(world):
+    permit_worker(world, floor=0)
+    assert removed(world) == ["w-1"]
 
 
 @pytest.mark.parametrize(

@@ -14,16 +14,14 @@ from kubernetes.client import ApiException
 from kubernetes.dynamic import DynamicClient
 
 from guards.kube.access import pluralized
+from tests.support.admission.case import DESIRED, REVISION
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import SITE, Management, wait_for
 from workflows.manifests import rbac
 from workflows.manifests.admission import objects
 from workflows.site import Site, load
 
-GROUP = "capi-rollout.github.io"
-LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
-DESIRED = "machinedeployment.clusters.x-k8s.io/desired-replicas"
-REVISION = "machinedeployment.clusters.x-k8s.io/revision"
+GROUP, GATE_LABEL = "capi-rollout.github.io", "capi-rollout/gate"
 
 
 @dataclass(frozen=True)
@@ -108,9 +106,7 @@ class Gate:
         until(self.probe, expected)
 
     def label(self, value: str | None) -> None:
-        self.must(
-            "PATCH", f"/api/v1/namespaces/{self.namespace}", {"metadata": {"labels": {"capi-rollout/gate": value}}}
-        )
+        self.must("PATCH", f"/api/v1/namespaces/{self.namespace}", {"metadata": {"labels": {GATE_LABEL: value}}})
 
     def create(self, kind: str, name: str, cluster: str = "a", owned: bool = True, **metadata: object) -> None:
         self.apply(self.manifest(kind, name, cluster, owned, **metadata))
@@ -141,6 +137,8 @@ class Gate:
         until(self.probe, "gate is live")
 
     def remove(self) -> None:
+        self.send("PATCH", f"/api/v1/namespaces/{self.namespace}", {"metadata": {"labels": {GATE_LABEL: "disabled"}}})
+        until(lambda: self.send("DELETE", self.capi("machinesets"), {"dryRun": ["All"]}), 200)
         for each in (*self.protection, *self.bindings, self.policy, *([self.crd] if self.group != GROUP else [])):
             self.send("DELETE", path_of(each))
         for plural in ("machines", "machinesets"):

@@ -12,7 +12,8 @@ import yaml
 
 from guards.kube.access import pluralized
 from guards.shared.naming import CLUSTER_LABEL
-from tests.system.cluster.admission import GROUP, LEAVING, Answer, Gate
+from tests.support.admission.case import LEAVING
+from tests.system.cluster.admission import GROUP, Answer, Gate
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import wait_for
 from workflows.exporter.overlay import rendered

@@ -17,7 +17,8 @@ from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
 from guards.simulator import etcd_faults
-from tests.system.cluster.admission import LEAVING, Answer, path_of, until
+from tests.support.admission.case import LEAVING
+from tests.system.cluster.admission import Answer, path_of, until
 from tests.system.cluster.api import Object
 from tests.system.cluster.community import (
     METAL_MACHINES,

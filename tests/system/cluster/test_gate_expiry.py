@@ -11,32 +11,18 @@ import pytest
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.permits import Enforcement, enforcement, read_gate
+from tests.support.admission.case import LATER, LEAVE, TOUCH, UPDATE, permit, scale
 from tests.system.cluster.admission import Answer, Gate, gated, path_of
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import ROOT, Management
-from tests.system.cluster.test_gate_policy import (
-    LEAVE,
-    PINNED,
-    REVISE,
-    SET,
-    THEN,
-    TOUCH,
-    Case,
-    NewSet,
-    override,
-    permit,
-    scale,
-)
-from tests.system.cluster.test_gate_updates import START
 from workflows.manifests.admission.policy import EXPIRED, NO_CLOCK
 
 pytestmark = pytest.mark.cluster("capi")
 
-LATER = "2999-01-01T00:00:00Z"
 APPLY = {"content_type": "application/apply-patch+yaml", "field_manager": "controller", "force_conflicts": True}
 WRITES = {
-    "leaving etcd": ("Machine", LEAVE),
-    "updating in place": ("Machine", START),
+    "leaving etcd": ("Machine", LEAVE.body),
+    "updating in place": ("Machine", UPDATE.body),
     "worker": ("MachineSet", scale(2)),
 }
 
@@ -86,7 +72,7 @@ def attempt(gate: Gate, body: Object, change: Object, how: str = "patch", *, dry
 def test_every_kind_of_write_is_rejected_once_time_alone_has_expired_its_permit(gate: Gate, write: str) -> None:
     """Nothing changes the object meanwhile, so all its stored managedFields are older than the expiry."""
     kind, change = WRITES[write]
-    body = permitted(gate, kind, LATER, **TOUCH["metadata"])
+    body = permitted(gate, kind, LATER, **TOUCH.body["metadata"])
     assert [attempt(gate, body, change, how).code for how in ("patch", "apply", "update")] == [200] * 3
     Event().wait(2)  # for the controllers' first writes
     expiry = soon(2)
@@ -121,18 +107,18 @@ def test_stamp_in_the_future_does_not_expire_a_permit(gate: Gate) -> None:
     entry = {"manager": "skewed", "operation": "Update", "apiVersion": "cluster.x-k8s.io/v1beta2", "time": LATER}
     body = permitted(gate, "Machine", soon(600), managedFields=[entry | {"fieldsType": "FieldsV1", "fieldsV1": fields}])
     Event().wait(2)  # for the controllers' first writes
-    answer = attempt(gate, body, LEAVE)
+    answer = attempt(gate, body, LEAVE.body)
     assert answer.code == 200, answer.message
     assert LATER in [each["time"] for each in answer.body["metadata"]["managedFields"]]
 
 
 def test_without_managed_fields_only_a_permit_without_an_expiry_is_valid(gate: Gate, management: Management) -> None:
-    assert attempt(gate, permitted(gate, "Machine", None, managedFields=[{}]), LEAVE).code == 200
+    assert attempt(gate, permitted(gate, "Machine", None, managedFields=[{}]), LEAVE.body).code == 200
     body = permitted(gate, "Machine", LATER, managedFields=[{}])
-    answer = attempt(gate, body, LEAVE)
+    answer = attempt(gate, body, LEAVE.body)
     assert (answer.code, NO_CLOCK in answer.message) == (403, True), answer.message
     management.run("sh", "-c", f"NS={gate.namespace} MACHINE={body['metadata']['name']}; {restore_command()}")
-    assert attempt(gate, body, LEAVE).code == 200
+    assert attempt(gate, body, LEAVE.body).code == 200
 
 
 def restore_command() -> str:
@@ -140,47 +126,6 @@ def restore_command() -> str:
         each for each in (ROOT / "docs/stop-and-override.md").read_text().splitlines() if "--server-side" in each
     )
     return line
-
-
-@pytest.mark.parametrize("target", ["Cluster/a", "MachineDeployment/workers", "MachineSet/a"])
-@pytest.mark.parametrize(("expiry", "code"), [(THEN, 403), (LATER, 200)])
-def test_override_ends_at_its_expiry(gate: Gate, target: str, expiry: str, code: int) -> None:
-    assert Case(SET, scale(2), override(target, expiresAt=expiry, generation=1, floor=2)).play(gate).code == code
-
-
-TIES = {
-    "all expired": (THEN, {"expiresAt": THEN}, True),
-    "revoked": (THEN, {"expiresAt": LATER, "revokedAt": THEN}, True),
-    "renewed permit": (THEN, {"expiresAt": LATER}, False),
-    "permit without an expiry": (THEN, {}, False),
-    "grant is pending": (LATER, {"expiresAt": THEN}, False),
-    "tie without an expiry": (None, {"expiresAt": THEN}, False),
-}
-
-
-@pytest.mark.parametrize("name", TIES)
-def test_pool_takes_a_new_spec_once_its_tie_and_its_permit_have_expired(gate: Gate, name: str) -> None:
-    until, entry, is_free = TIES[name]
-    status = PINNED | {"currentSetsExpireAt": until} | permit("MachineSet", **entry)
-    codes = [case.play(gate).code for case in (NewSet(status), Case(SET, REVISE, status))]
-    assert codes == ([201, 200] if is_free else [403, 403])
-
-
-@pytest.mark.parametrize(
-    ("expiry", "change", "code"),
-    [
-        (soon(86400), {"expiresAt": LATER}, 200),
-        (THEN, {"expiresAt": LATER}, 422),
-        (THEN, {}, 422),
-        (THEN, {"expiresAt": THEN, "revokedAt": THEN}, 200),
-        (THEN, {"expiresAt": LATER, "grantedAt": "2026-01-02T00:00:00Z"}, 200),
-    ],
-    ids=["in time", "late", "expiry removed", "revocation", "new grant"],
-)
-def test_renewal_that_arrives_after_the_expiry_is_rejected(gate: Gate, expiry: str, change: Object, code: int) -> None:
-    gate.set_status(permit("Machine", expiresAt=expiry))
-    answer = gate.send("PATCH", gate.status_path, {"status": permit("Machine", **change)})
-    assert (answer.code, "cannot be renewed" in answer.message) == (code, code == 422), answer.message
 
 
 def test_probe_proves_the_clock_only_while_the_rollout_permit_has_managed_fields(

@@ -14,11 +14,11 @@ import typer
 import yaml
 
 from ci.cluster.lab import manifest
+from tests.support.admission.case import TOUCH, override
 from tests.system.cluster.admission import Answer, Gate, gated, owned_by, path_of, until
 from tests.system.cluster.api import Object
 from tests.system.cluster.gate.layout import Layout
 from tests.system.cluster.management import Management, wait_for
-from tests.system.cluster.test_gate_policy import TOUCH, override
 from workflows.cli import app
 from workflows.manifests.admission import protection
 
@@ -139,7 +139,7 @@ ADMITTED = {
     "delete the Cluster": Case("clusters/a"),
     "delete without protect": Case("machinedeployments/b"),
     "delete in watch mode": Case("machinedeployments/watched"),
-    "other change": Case(SHRINKING, TOUCH),
+    "other change": Case(SHRINKING, TOUCH.body),
     "scale within the budget": Case(WORKERS, to(3)),
     "scale away unfilled replicas": Case(EMPTY, to(0)),
     "scale an open pool": Case(WORKERS, to(0), OPEN),
@@ -149,7 +149,7 @@ ADMITTED = {
     "subresource of an exempt pool": Case(f"{CLOUD}/scale", to(0)),
     "subresource without protect": Case("machinedeployments/b/scale", to(0)),
     "subresource in watch mode": Case("machinedeployments/watched/scale", to(0)),
-    "keep all entries": Case("clusters/a", TOUCH),
+    "keep all entries": Case("clusters/a", TOUCH.body),
     "drop an empty entry": Case("clusters/a", without("idle")),
     "drop an empty entry, older API": Case("clusters/a", without("idle"), version="v1beta1"),
     "drop an exempt entry": Case("clusters/a", without("cloud")),

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.system.cluster.admission import DESIRED, Answer, Gate, gated, owned_by, path_of, until
+from tests.support.admission.case import override
+from tests.system.cluster.admission import Answer, Gate, gated, path_of, until
 from tests.system.cluster.api import Object
-from tests.system.cluster.management import Management, wait_for
-from tests.system.cluster.test_gate_policy import override, permit, scale
+from tests.system.cluster.management import Management
 from tests.system.cluster.test_gate_protection import CLOUD, FOR_MOVE, TALOS, WORKERS, Case, create_pool, path, to
 from workflows.manifests.admission import deletion
 
@@ -30,7 +30,6 @@ CONTROL_PLANE = {"apiGroup": "controlplane.cluster.x-k8s.io", "kind": "TalosCont
 def gate(management: Management) -> Iterator[Gate]:
     with gated(management, a=STRICT, b={"protect": True, "soak": "30m"}) as gate:
         try:
-            gate.create("MachineSet", "cloud", ownerReferences=owned_by("MachineDeployment", "a-cloud-x7k2p"))
             for target in (WORKERS, CLOUD, TALOS):
                 create_pool(gate, target)
             for name in ("a", "b"):  # without the label of their name, as is usual
@@ -50,29 +49,6 @@ def gate(management: Management) -> Iterator[Gate]:
 
 def delete(gate: Gate, target: str, version: str = "v1beta2") -> Answer:
     return gate.send("DELETE", gate.capi(target, version), {"dryRun": ["All"]})
-
-
-@pytest.mark.parametrize("version", ["v1beta1", "v1beta2"])
-@pytest.mark.parametrize(
-    ("name", "machines", "status", "held"),
-    [
-        pytest.param("a", 3, {}, True, id="no permit"),
-        pytest.param("a", 3, permit("MachineSet"), False, id="permit"),
-        pytest.param("a", 3, permit("MachineSet", floor=3), True, id="below the floor"),
-        pytest.param("a", 3, OPEN, False, id="open pool"),
-        pytest.param("a", 2, {}, False, id="unfilled replica"),
-        pytest.param("cloud", 3, {}, False, id="pool without a soak"),
-        pytest.param("b", 3, {}, False, id="protect: true"),
-    ],
-)
-def test_plain_scale_down_of_a_held_pool_needs_a_permit(
-    gate: Gate, version: str, name: str, machines: int, status: Object, held: bool
-) -> None:
-    target = f"machinesets/{name}"
-    uid = gate.must("PATCH", gate.capi(f"{target}/status"), {"status": {"replicas": machines}})["metadata"]["uid"]
-    gate.set_status(status | {"permits": [each | {"uid": uid} for each in status.get("permits", [])]})
-    answer = gate.attempt(target, scale(2, {DESIRED: "2"}), version)
-    assert (answer.code, "held by capi-rollout" in answer.message) == (403 if held else 200, held), answer.message
 
 
 @pytest.mark.parametrize("subresource", ["", "/scale"])
@@ -134,11 +110,3 @@ def test_only_a_move_or_an_annotation_with_its_uid_admits_deleting_a_cluster(
 
 def test_cluster_with_protect_true_can_be_deleted(gate: Gate) -> None:
     assert delete(gate, "clusters/b").code < 300
-
-
-def test_strict_policies_are_stored_unchanged_and_have_no_cel_type_warnings(gate: Gate) -> None:
-    for each in (gate.policy, *gate.protection):
-        assert gate.must("GET", path_of(each))["spec"] == each["spec"]
-    for each in gate.protection[:4]:
-        status = wait_for("type checking", lambda each=each: gate.must("GET", path_of(each))["status"])
-        assert status["typeChecking"] == {}

@@ -19,12 +19,12 @@ from guards.core.gate.transitions import revoked
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.permits import enforcement, probe, read_gate, write_gate
+from tests.support.admission.case import THEN, permit
 from tests.system.cluster.admission import GROUP, Gate, path_of, until
 from tests.system.cluster.api import Object
 from tests.system.cluster.earlier_release import WITHOUT_EXPIRY, extracted
 from tests.system.cluster.management import SITE
 from tests.system.cluster.private_api import private_api
-from tests.system.cluster.test_gate_policy import THEN, permit
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 
 pytestmark = pytest.mark.cluster("tools")

@@ -1,4 +1,4 @@
-"""The manifests exported for `enforce` and `workerOrder`. tests/system/cluster/test_gate_policy.py tests the policy
+"""The manifests exported for `enforce` and `workerOrder`. tests/system/cluster/test_gate_cases.py tests the policy
 itself.
 """
 

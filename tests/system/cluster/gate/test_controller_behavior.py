@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.system.cluster.admission import REVISION
+from tests.support.admission.case import REVISION
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab, version
 from tests.system.cluster.gate.layout import KUBEADM, TALOS, Layout
 from tests.system.cluster.management import Object, wait_for
