@@ -1,6 +1,8 @@
 """The policy of `protect: strict` that keeps a Namespace while it has Machines, on a real API server."""
 
 from collections.abc import Iterator
+from contextlib import ExitStack
+from threading import Event
 
 import pytest
 
@@ -65,20 +67,19 @@ def test_policy_needs_no_rollout_permit_and_sees_new_machines_after_it_is_bound_
     until(lambda: delete(gate), KEPT)
 
 
-def test_last_resort_label_admits_the_deletion_and_a_terminating_namespace_stays_admitted(gate: Gate) -> None:
-    for name in ("a", "b"):
-        remove_machine(gate, name)
-    gate.must("PATCH", gate.capi("machines/watched"), FINALIZER)
-    gate.must("PATCH", where(gate), FINALIZER)
-    gate.label("disabled")
-    until(lambda: delete(gate, dry_run=False), 200)
-    gate.label(None)
-    until(lambda: gate.attempt("machines/watched", {}), 200)
-    try:
+def test_last_resort_label_admits_the_deletion_and_a_terminating_namespace_stays_admitted(
+    management: Management,
+) -> None:
+    with ExitStack() as afterwards, gated(management, a={"protect": "strict"}) as gate:
+        for target in (gate.capi("machines/watched"), where(gate)):
+            gate.must("PATCH", target, FINALIZER)
+        afterwards.callback(gate.must, "PATCH", where(gate), {"metadata": {"finalizers": None}})
+        until(lambda: delete(gate), KEPT)
+        gate.label("disabled")
+        until(lambda: delete(gate, dry_run=False), 200)
+        gate.label(None)
+        Event().wait(2)  # for admission's cache of Namespaces
         # The API server consults admission again only after the Namespace's own finalizer is gone.
         until(lambda: gate.send("PUT", f"{where(gate)}/finalize", gate.must("GET", where(gate)) | {"spec": {}}), 200)
         answer = delete(gate)
         assert answer.code == 200, answer.message
-    finally:
-        remove_machine(gate, "watched")
-        gate.must("PATCH", where(gate), {"metadata": {"finalizers": None}})
