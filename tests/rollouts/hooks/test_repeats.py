@@ -184,11 +184,21 @@ def test_hook_is_not_named_if_the_check_fails_for_another_reason(when):
     assert "hook" not in stored_waits(lab).partition("; ")[0]
 
 
-def test_hook_that_keeps_using_up_the_window_is_named_and_then_a_person_is_asked():
+def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_repeats():
     lab = one_worker()
     lab.seconds_of[BEFORE] = 900
     windows = "; ".join(f"0{hour}:00 15m" for hour in range(5))
-    lab.run(5 * HOUR, until=lambda: lab.urgent, windows=windows, pollInterval="5m")
-    held = [each.text for each in lab.messages if "maintenance window" in each.text]
-    assert ["began with the hooks" in text and "beforeMachine (prepare)" in text for text in held] == [True] * 3
-    assert (len(lab.called(BEFORE)), "beforeMachine (prepare) ran 3 times" in lab.urgent[0].text) == (3, True)
+    lab.run(
+        5 * HOUR, until=lambda: any("ran 3 times" in m.text for m in lab.urgent), windows=windows, pollInterval="5m"
+    )
+    first = lab.urgent[0]
+    assert (first.at // HOUR, "[window]" in first.text, "beforeMachine (prepare)" in first.text) == (0, True, True)
+    assert (len(lab.called(BEFORE)), "beforeMachine (prepare) ran 3 times" in lab.urgent[-1].text) == (3, True)
+
+
+@pytest.mark.parametrize(("second", "pages"), [("01:00 20m", 0), ("01:00 8m", 1)])
+def test_hook_that_would_fit_a_window_pages_only_when_it_misses_a_second_one(second, pages):
+    lab = one_worker()
+    lab.seconds_of[BEFORE] = 300
+    lab.run(3 * HOUR, windows=f"00:00 8m; {second}; 02:00 20m", pollInterval="5m").succeeded()
+    assert [each.at // HOUR for each in lab.urgent] == [1] * pages
