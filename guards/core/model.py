@@ -20,6 +20,20 @@ from guards.shared.values import Ready as Ready
 from guards.shared.values import Reference as Reference
 
 T = TypeVar("T")
+_UNSET = Reference("", "", "")
+
+
+@dataclass(frozen=True, slots=True)
+class Teardown:
+    """The stage of a Machine's deletion, and the objects that can hold it."""
+
+    reason: str = ""
+    """The reason of the Deleting condition, such as "DrainingNode". Empty until Cluster API has begun."""
+    hooks: tuple[str, ...] = ()
+    """The annotations that hold the deletion at this stage."""
+    infrastructure: Reference = _UNSET
+    bootstrap: Reference = _UNSET
+    provider_id: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +60,8 @@ class MachineFacts:
     """
     paused: bool
     resource_version: str
+    teardown: Teardown | None = None
+    """None if the Machine is not deleting."""
     addresses: tuple[str, ...] = ()
     """IP addresses, internal ones first, as Cluster API lists them."""
     hostnames: tuple[str, ...] = ()

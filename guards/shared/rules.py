@@ -14,7 +14,7 @@ RuleId = Literal[
     "gate", "new-run", "version-skew", "cycle", "deadlock", "provider",
     "unused-permit",
     "in-place", "update-failed", "R-hook", "drain", "etcd-hook",
-    "quorum-hold", "unserved-hook",
+    "quorum-hold", "unserved-hook", "stuck-deletion",
     "soak", "no-window",
     "check", "heartbeat", "downtime",
     "approval",
@@ -172,6 +172,7 @@ REMARKS = {
     "etcd-hook": "a drained control-plane machine waits for the provider to remove its etcd member",
     "quorum-hold": "the provider holds a deletion without limit, because too few other etcd members are healthy",
     "unserved-hook": "a drained control-plane machine waits at the etcd hook, and the provider is not serving it",
+    "stuck-deletion": "a Machine has been deleting for `stuckAfter`, or for its timeout if that is shorter",
     "note": "a warning about the objects that the run reads",
     "act": "a remediation action and its outcome",
 }

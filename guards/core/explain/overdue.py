@@ -56,9 +56,10 @@ def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
 def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
     """Return the remedies that skip a replacement's hooks or close it, each with what it discards.
 
-    There are none if the record was only inferred from the Machines, because every poll would infer it again.
+    There are none if the record was only inferred from the Machines, because every poll would infer it again, or
+    while the old Machine exists, because that uses the budget with or without a record.
     """
-    stored = as_stored(poll, record)
+    stored = as_stored(poll, record) if record.gone_at else None
     return (*_skipping_hooks(poll, stored), commands.closing(poll, record)) if stored else ()
 
 

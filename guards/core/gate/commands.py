@@ -3,7 +3,7 @@
 import json
 import shlex
 
-from guards.core.model import Machine, Pool
+from guards.core.model import Machine, Pool, Reference
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
@@ -15,6 +15,7 @@ from guards.shared.workload_access import KUBECONFIGS, connected_key
 DOCTOR = "capi-rollout doctor"
 CHECK_INSTALLATION = inspection("check the installation", DOCTOR)
 CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
+PROVIDERS = "kubectl get deployments -A -l cluster.x-k8s.io/provider"
 
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
@@ -92,6 +93,16 @@ def mark(poll: Poll, machine: str) -> str:
 def unmark(poll: Poll, machine: str) -> str:
     """Return the kubectl command that removes the `delete-machine` annotation from a Machine."""
     return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}-")
+
+
+def resource(target: Reference) -> str:
+    """Return kubectl's arguments for an object of any provider's kind."""
+    return f"{shlex.quote(target.kind_and_group.lower())} {shlex.quote(target.name)}"
+
+
+def drop_finalizers(poll: Poll, target: Reference) -> str:
+    """Return the kubectl command that removes all finalizers of an object."""
+    return kubectl(poll, f"""patch {resource(target)} --type merge -p '{{"metadata":{{"finalizers":null}}}}'""")
 
 
 def resume(poll: Poll) -> str:

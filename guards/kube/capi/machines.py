@@ -13,6 +13,7 @@ from guards.kube.capi.conditions import MISSING, NEW, OLD, Condition, by_type, c
 from guards.kube.capi.control_planes.adapter import Member
 from guards.kube.capi.drains import drain_timeout
 from guards.kube.capi.references import Reference, reference
+from guards.kube.capi.teardown import read_teardown
 from guards.kube.capi.updates import old_kubelet, read_update
 from guards.kube.fields import (
     Owner,
@@ -123,6 +124,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         created_at=created(item),
         deleting_since=deleting_since,
         deletion=_deletion(condition(item, where, "Deleting")) if deleting_since else "",
+        teardown=read_teardown(item, condition(item, where, "Deleting")) if deleting_since else None,
         sight=_sight(item, where) if new else None,
         stand_in=_stand_in(item) if version == "v1beta1" and old and not new else None,
         only_old_conditions=old and not new,

@@ -2,8 +2,8 @@
 
 import pytest
 
+from guards.core.explain.deletions import deletion_findings
 from guards.core.rollout.advance import advance
-from guards.core.rollout.messages.deletions import deletion_findings
 from guards.core.rollout.tracking.completion import blocker
 from guards.core.run_state import RunState
 from guards.kube.capi.observe import Observer

@@ -11,7 +11,7 @@ from guards.shared.remedies import Remedy, inspection
 from guards.shared.values import Deletion
 
 
-def deletion_findings(poll: Poll) -> Iterator[Finding]:
+def provider_stages(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each control-plane Machine that is draining or waiting at the etcd pre-terminate hook."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         for deletion in pool.deletions:

@@ -1,0 +1,98 @@
+"""The remedies for an infrastructure object whose provider does not release it, as when its host has died."""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from guards.core.gate import commands
+from guards.core.gate.machines.order import living
+from guards.core.model import Machine, Teardown
+from guards.core.poll import Poll
+from guards.parameters import Scope
+from guards.shared.remedies import Remedy, Step, inspection
+
+
+@dataclass(frozen=True, slots=True)
+class _Provider:
+    """What differs between infrastructure providers."""
+
+    look: Remedy
+    retire: Step
+    """What keeps the provider from giving the host to another Machine, and from powering it on."""
+
+
+def looking_into(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
+    """Return the remedy that lets the provider finish the deletion."""
+    return _provider(poll, machine, teardown).look
+
+
+def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Remedy]:
+    """Yield how to end the deletion without the provider. The last control-plane machine is never given up.
+
+    The host may still run with its disks, so it must leave etcd, be retired and be powered off, in that order.
+    """
+    peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    if machine.scope is Scope.CONTROL_PLANE and not peers:
+        return
+    first = (
+        Step(f"if the host of {machine.name} is lost, check that its data exists elsewhere"),
+        *([_out_of_etcd(poll, machine, peers)] if machine.scope is Scope.CONTROL_PLANE else []),
+        _provider(poll, machine, teardown).retire,
+        Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"),
+    )
+    text = (
+        f"remove the finalizers of {teardown.infrastructure}, which gives up the host and its data without a wipe, so "
+        "that its successor needs another host"
+    )
+    drop = commands.drop_finalizers(poll, teardown.infrastructure)
+    yield Remedy(text, drop, commands.loss_of_removing(machine), first)
+
+
+def _out_of_etcd(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
+    text = (
+        f"check that the other etcd members are healthy and do not list {machine.node or machine.name}, and remove "
+        "that member if they do"
+    )
+    is_talos = any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
+    nodes = ",".join(m.addresses[0] if m.addresses else m.name for m in peers)
+    return Step(text, f"talosctl -n {nodes} etcd members" if is_talos else "")
+
+
+def _provider(poll: Poll, machine: Machine, teardown: Teardown) -> _Provider:
+    scheme, _, path = teardown.provider_id.partition("://")
+    if (teardown.infrastructure.kind, scheme) == ("MetalMachine", "sidero") and path:
+        return _sidero(teardown, path)
+    if (teardown.infrastructure.kind, scheme) == ("Metal3Machine", "metal3") and path.count("/") == 2:
+        return _metal3(*path.split("/")[:2])
+    describe = commands.kubectl(poll, f"describe {commands.resource(teardown.infrastructure)}")
+    return _Provider(
+        inspection(f"repair what keeps the provider from releasing the host of {machine.name}", describe),
+        Step("take the host out of the provider's inventory, so that no Machine can claim it and nothing powers it on"),
+    )
+
+
+def _sidero(teardown: Teardown, server: str) -> _Provider:
+    """Sidero Metal releases a MetalMachine once its ServerBinding is gone, and wipes the Server afterwards.
+
+    It powers an allocated Server on again, unless that is no longer accepted. No ServerClass lists such a Server.
+    """
+    look = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure}"
+    retire = "withdraw its Server, also in git, so that Sidero neither allocates it nor powers it on"
+    patch = shlex.quote('{"spec":{"accepted":false}}')
+    return _Provider(
+        inspection(look, commands.PROVIDERS),
+        Step(retire, f"kubectl patch server.metal.sidero.dev {shlex.quote(server)} --type merge -p {patch}"),
+    )
+
+
+def _metal3(namespace: str, name: str) -> _Provider:
+    """Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
+
+    A paused host is neither reconciled nor chosen for a machine.
+    """
+    kubectl, host = f"kubectl -n {shlex.quote(namespace)}", f"baremetalhost.metal3.io {shlex.quote(name)}"
+    retire = "pause its BareMetalHost, so that Metal3 neither allocates it nor retries the deprovisioning"
+    return _Provider(
+        inspection(f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"),
+        Step(retire, f"{kubectl} annotate {host} baremetalhost.metal3.io/paused=lost --overwrite"),
+    )
