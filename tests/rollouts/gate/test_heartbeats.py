@@ -109,14 +109,14 @@ def test_the_lease_of_an_earlier_node_of_the_same_name_is_not_the_successors():
     assert (run.exit, cluster.removed, cluster.machine("w-3").serving) == (None, ["w-1"], True)
 
 
-def test_unreadable_leases_do_not_hold_a_repair_and_the_last_resort_ends_the_hold():
+def test_unreadable_leases_hold_a_repair_and_the_last_resort_ends_the_hold():
     cluster = Connected("w", workers={"w": 2})
     cluster.readable = False
     faults.not_ready(cluster, "w-2")
     cluster.after(900, setattr, cluster, "marked", False)
     cluster.kill_at = cluster.seconds + 960
     run = cluster.run(1200, scope="workers", repairAfter="1m")
-    assert (run.exit, cluster.removed) == (None, ["w-2"])
+    assert (run.exit, cluster.removed) == (None, [])
     assert "cannot be read (https://workload:6443: connection refused)" in run.logged("heartbeat")
     assert "no longer connected" in run.logged("heartbeat").splitlines()[-1]
     run.stop()

@@ -11,7 +11,7 @@ from guards.core.gate.conditions.checks import ROUTINE
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
 from guards.core.heartbeats import Pulse
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
@@ -29,9 +29,8 @@ def note_connection(poll: Poll) -> RunState:
 
 
 def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Delay the removal of machines that still work. A machine that goes alone needs no heartbeat of its own."""
-    works = not removal.is_repair or any(m.node_ready is Ready.TRUE for m in removal.machines)
-    if works and removal.loss > Loss.BROKEN:
+    """Delay the removal of machines that may hold data. A machine that goes alone needs no heartbeat of its own."""
+    if removal.loss is not Loss.NOTHING:
         yield from _waits(poll, removal.machines[0] if len(removal.machines) == 1 else None)
 
 

@@ -90,15 +90,15 @@ def test_a_machine_that_the_budget_counts_already_does_not_hold_twice(other: Mac
     ("going", "loss", "waits"),
     [
         (W_1, Loss.NOTHING, False),
-        (failed("w-1", 900), Loss.BROKEN, False),
-        (machine("w-1", node=""), Loss.DEGRADED, False),
+        (failed("w-1", 900), Loss.BROKEN, True),
+        (machine("w-1", node=""), Loss.DEGRADED, True),
         (W_1, Loss.DEGRADED, True),
         (W_1, Loss.SURPLUS, True),
         (failed("w-1", 5), Loss.HEALTHY, True),
     ],
 )
 @pytest.mark.parametrize("poll", [connected(stale="w-3"), connected(error="refused")])
-def test_only_a_machine_that_may_still_work_is_held(poll: Poll, going: Machine, loss: Loss, waits: bool) -> None:
+def test_only_an_empty_machine_goes_without_heartbeats(poll: Poll, going: Machine, loss: Loss, waits: bool) -> None:
     assert bool(held(poll, going, loss=loss)) is waits
 
 
