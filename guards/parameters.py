@@ -11,7 +11,7 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator
 from pydantic.alias_generators import to_camel
 
 from guards.shared.canary import parse_canary
@@ -126,6 +126,11 @@ def _names(value: object) -> object:
     return tuple(value.split(",")) if isinstance(value, str) else value
 
 
+def _machine_names(value: object) -> object:
+    """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
+    return tuple(dict.fromkeys(value.replace(",", " ").split())) if isinstance(value, str) else value
+
+
 def _condition_types(value: object) -> object:
     """Parse and validate comma-separated condition types. Empty text yields none.
 
@@ -198,6 +203,7 @@ ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
 Names = Annotated[tuple[Name, ...], BeforeValidator(_names)]
 OptionalName = Annotated[str, AfterValidator(_optional_name)]
 PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(lambda value: _names(value or ()))]
+MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_machine_names)]
 Count = Annotated[int, BeforeValidator(_count)]
 Switch = Annotated[bool, BeforeValidator(_boolean)]
 Duration = Annotated[timedelta, BeforeValidator(_duration)]
@@ -278,6 +284,16 @@ class Parameters(BaseModel):
         description="Enforce mode: how long a Node must not be Ready before its machine counts as broken. "
         "Choose more than a reboot takes.",
     )
+    repair: Switch = _knob(
+        "false",
+        description="Enforce mode: remove only unavailable machines, even if more are down than the budget allows. "
+        "Implies acknowledge.",
+    )
+    repair_machines: MachineNames = _knob(
+        "",
+        description="With repair: comma-separated Machines whose data exists elsewhere, so that they may be removed "
+        "while another machine is down.",
+    )
 
     site_values: str = _knob(
         "",
@@ -349,6 +365,13 @@ class Parameters(BaseModel):
     )
     workflow_uid: str = _knob("", max_length=64, description="UID of this Workflow.", json_schema_extra={"own": True})
     node_name: OptionalName = _knob("", description="Node that runs this pod.", json_schema_extra={"own": True})
+
+    @field_validator("repair_machines")
+    @classmethod
+    def _only_with_repair(cls, machines: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+        if machines and info.data.get("repair") is False:
+            raise ValueError(f"{','.join(machines)!r} can be named only in a repair run, so also set repair (--repair)")
+        return machines
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""
@@ -476,6 +499,9 @@ KNOBS = _knobs(Parameters)
 
 ASKED = tuple(knob for knob in KNOBS if not knob.own)
 """The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
+
+OF_A_REPAIR = ("repair", "repairMachines")
+"""The parameters that only an operator sets, for one run. No trigger and no config file does."""
 
 BACKSTOP_KNOBS = _knobs(BackstopParameters)
 """The parameter specifications of the `backstop` command, the periodic resync."""

@@ -107,6 +107,8 @@ class MachineFacts:
     node_ready_since: datetime | None = None
     has_host: bool = True
     """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
+    never_available: bool = False
+    """Whether the Available condition has been False ever since Cluster API first set it."""
     was_paused: bool = False
     """Whether the Machine or its Cluster is paused now or was paused earlier.
 

@@ -1,6 +1,6 @@
 """Format lists of names and causes for messages."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from guards.core.model import Machine, Ready
 
@@ -20,6 +20,11 @@ def plural(number: int, noun: str) -> str:
 def names(machines: Iterable[Machine]) -> str:
     """Return the machines' names as `a, b, c`, or "none". Machines beyond the first 8 are only counted."""
     return few((machine.name for machine in machines), 8) or "none"
+
+
+def are(machines: Collection[Machine]) -> str:
+    """Return the machines' names and the verb that agrees with them, as in `a is` or `a, b are`."""
+    return f"{names(machines)} {'is' if len(machines) == 1 else 'are'}"
 
 
 def unmet_conditions(machine: Machine) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ Argo enforces the timeout of a pod that is never scheduled only when something e
 change.
 """
 
+import shlex
 from dataclasses import replace
 
 from guards.core.verdict import Finding, Result
@@ -73,7 +74,10 @@ def _flags(workflow: Object) -> tuple[str, ...]:
     """Return the flags with which `submit` repeats this run."""
     given = {text(row, "name"): text(row, "value") for row in items(workflow, "spec", "arguments", "parameters")}
     scope = given.get("scope")
-    return f"--scope {scope}" * (scope in SCOPES), "--acknowledge" * (given.get("acknowledge") == "true")
+    flags = [f"--scope {scope}"] if scope in SCOPES else []
+    flags += [f"--{switch}" for switch in ("acknowledge", "repair") if given.get(switch) == "true"]
+    machines = given.get("repairMachines", "").replace(",", " ").split()
+    return (*flags, *(f"--machine {shlex.quote(name)}" for name in machines))
 
 
 def _result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:

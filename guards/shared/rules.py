@@ -18,6 +18,7 @@ RuleId = Literal[
     "soak", "no-window",
     "check", "heartbeat", "downtime",
     "approval",
+    "repair", "repair-after",
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
@@ -207,6 +208,8 @@ GATE = {
         "once), or through a shared budget or an open replacement (exits with code 3)"
     ),
     "deadlock": "nothing is in progress that could end a hold; pages within two minutes, and lists the remedies",
+    "repair": "a repair run needs an operator or has lost another machine (exits with code 3), or has finished",
+    "repair-after": "a repair run waits until a machine has been down for `repairAfter`",
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
 """The descriptions of enforce mode's rules, by rule ID.

@@ -12,7 +12,7 @@ from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import cannot_judge
 from guards.core.rollout.preflight import preflight, refused_too_soon, without_gate
 from guards.core.run_state import RunState
-from guards.core.verdict import Decision, Result
+from guards.core.verdict import Decision, Finding, Result
 from guards.drill.calls import trial_call
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
@@ -50,14 +50,14 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         result = preflight(poll, ledger, newer, holder)
         awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
         if result.decision is Decision.CONVERGED:
-            awaited = next((each.reason for each in heartbeats_to_succeed(poll)), None)
+            awaited = next((Finding("", each.reason) for each in heartbeats_to_succeed(poll)), None)
         if not awaited:
             call = trial_call(poll.snapshot, parameters, drill=False) if parameters.enforce else ""
             environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
             return _with_live_gate(environment, poll, result)
         if why := cannot_judge(poll):
             return replace(Result.failed(Exit.TIMED_OUT, why), decision=Decision.REFUSED)
-        environment.journal.say(poll.now, f"{awaited}: polling again")
+        environment.journal.say(poll.now, str(awaited))
         poller.wait(POLL_AGAIN)
         poll = advance(poll.memory, poller.poll(), parameters)
 

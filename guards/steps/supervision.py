@@ -138,6 +138,8 @@ def _why_it_only_watches(environment: Environment, parameters: Parameters) -> st
     """
     if parameters.max_remediations == 0:
         return "maxRemediations is 0"
+    if parameters.repair:
+        return "a repair run removes only what it permits"
     if not parameters.workflow_uid or not parameters.node_name:
         return "it does not run in a pod of a Workflow"
     if environment.talos is None:

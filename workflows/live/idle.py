@@ -46,7 +46,10 @@ def deadlocked(now: Situation) -> Iterator[Insight]:
     stored = [each for each in now.poll.memory.waits if each.rule == "deadlock"]
     if stored or (now.live is None and _would_deadlock(now)):
         why = stored[0].reason if stored else "nothing is in progress that could end its hold"
-        ways = (*remedies(now.in_run_scope), *(remedy for each in stored for remedy in each.remedies))
+        ways = (
+            *remedies(now.in_run_scope, active=bool(now.live)),
+            *(remedy for each in stored for remedy in each.remedies),
+        )
         yield Insight(
             level=Level.WARNING,
             rule="deadlock",

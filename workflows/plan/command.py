@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from guards.parameters import Scope
+from guards.parameters import OF_A_REPAIR, Scope
 from guards.shared.text import printable
 from workflows.live.reader import reader
 from workflows.status.command import console
@@ -47,7 +47,7 @@ class Form(StrEnum):
 
 
 @reported
-@parameter_flags()
+@parameter_flags(without=OF_A_REPAIR)
 def plan(
     which: Which,
     git: Annotated[

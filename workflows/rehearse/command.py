@@ -7,6 +7,7 @@ import typer
 from typer.core import TyperCommand
 
 from guards.exits import Exit
+from guards.parameters import OF_A_REPAIR
 from workflows.terminal.console import Output, Problem, emit, reported, say
 from workflows.terminal.options import Which, checked, parameter_flags
 
@@ -70,7 +71,7 @@ def _faults() -> list[str]:
 
 
 @reported
-@parameter_flags(without=("tcpGeneration",))
+@parameter_flags(without=("tcpGeneration", *OF_A_REPAIR))
 def rehearse(  # noqa: PLR0913 - a parameter is a flag
     which: Which,
     scenario: Annotated[

@@ -27,6 +27,7 @@ examples:
   capi-rollout submit --watch
   capi-rollout submit --scope workers --wait --timeout 3h
   capi-rollout submit --cluster lab --workers-timeout 90m -o name
+  capi-rollout submit --repair --machine homelab-workers-x7k2p --watch
   capi-rollout submit --all --scope workers -o json
   capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
@@ -58,6 +59,9 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     stays blocked until you run this command. In watch mode the run monitors a rollout that Cluster API has already
     started.
 
+    If more machines are down than the budget allows, a run is refused. Use --repair then: that run removes only
+    unavailable machines. While several that may hold data are down, it removes only those that you name with --machine.
+
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
     """
@@ -66,6 +70,8 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
         raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
     if timeout is not None and not (watch or wait or (every and dry_run is DryRun.NONE)):
         raise Problem(Exit.USAGE, "--timeout needs --wait or --watch")
+    if every and which.given.get("repair") == "true":
+        raise Problem(Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all")
     if every and dry_run is DryRun.NONE:
         return _in_order(which, output, watch, limit)
     if every:

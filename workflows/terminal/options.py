@@ -40,7 +40,8 @@ Namespace = Annotated[
     typer.Option("-n", "--namespace", metavar="NAME", help="Namespace of the Workflows. [default: argo.namespace]"),
 ]
 
-_ALIASES = {"clusterName": ("--cluster", "--cluster-name")}
+_ALIASES = {"clusterName": ("--cluster", "--cluster-name"), "repairMachines": ("--machine", "--repair-machines")}
+_REPEATABLE = ("repairMachines",)
 _OWN_DEFAULT = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
@@ -105,7 +106,7 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
 
 def _flag(knob: ParameterSpec) -> inspect.Parameter:
     text = f"{knob.help} [default: {_OWN_DEFAULT.get(knob.name, knob.default or 'empty')}]"
-    kind: Any = str | None
+    kind: Any = list[str] | None if knob.name in _REPEATABLE else str | None
     if knob.default in ("true", "false"):
         kind = bool | None
         option = typer.Option(f"{knob.flag}/--no-{knob.flag[2:]}", help=text)
@@ -129,7 +130,9 @@ def _shape(knob: ParameterSpec) -> str:
     return "DURATION" if knob.default and knob.default[0].isdecimal() else knob.field.rsplit("_", 1)[-1].upper()
 
 
-def _text(value: str | bool) -> str:
+def _text(value: str | bool | list[str]) -> str:
+    if isinstance(value, list):
+        return ",".join(value)
     return value if isinstance(value, str) else str(value).lower()
 
 

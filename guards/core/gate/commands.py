@@ -36,10 +36,14 @@ def submit_for(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
 
 
 def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
-    """Return the flags that repeat a run: its scope, and `--acknowledge`, without which `last-run` may refuse it."""
+    """Return the flags that repeat a run: its scope, and `--repair` or `--acknowledge`, which `last-run` needs."""
     scope = scope or (None if parameters.scope is Scope.ALL else parameters.scope)
-    flags = scope and f"--scope {scope}", "--acknowledge" * (acknowledge or parameters.acknowledge)
-    return " ".join(filter(None, flags))
+    flags = [f"--scope {scope}"] if scope else []
+    if parameters.repair:
+        flags += ["--repair", *(f"--machine {name}" for name in parameters.repair_machines)]
+    elif acknowledge or parameters.acknowledge:
+        flags += ["--acknowledge"]
+    return " ".join(flags)
 
 
 def kubectl(poll: Poll, arguments: str) -> str:

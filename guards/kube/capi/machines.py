@@ -53,6 +53,9 @@ A transition within this time is assumed to be the initial value. A later one ma
 pause.
 """
 
+AT_ONCE = timedelta(seconds=10)
+"""A time after its creation in which no machine can boot, become Ready and fail again."""
+
 LONGEST_DELETION = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
 
@@ -149,6 +152,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         node_ready_since=node_ready.since,
         has_host=bool(text(item, "spec", "providerID") or items(item, "status", "addresses"))
         or flag(item, "status", *provisioned),
+        never_available=_was_never_available(item, where),
         was_paused=_was_paused(item, where),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         goes_first=annotation(item, DELETE_MACHINE) is not None,
@@ -264,6 +268,13 @@ def _node_ready(item: Object, version: str) -> Condition:
     """
     where = NEW[version]
     return condition(item, where, "NodeReady") if items(item, *where) else condition(item, OLD[version], "NodeHealthy")
+
+
+def _was_never_available(item: Object, where: tuple[str, ...]) -> bool:
+    """Unlike Ready, which alternates between False and Unknown while a machine starts, Available stays False."""
+    available = condition(item, where, "Available")
+    since = available.since if available.status is Ready.FALSE else None
+    return since is not None and abs(since - created(item)) <= AT_ONCE  # a restored status is older than its object
 
 
 def _was_paused(item: Object, where: tuple[str, ...]) -> bool:

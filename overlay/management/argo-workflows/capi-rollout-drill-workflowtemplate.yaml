@@ -87,6 +87,12 @@ spec:
     - name: repairAfter
       description: "Enforce mode: how long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes."
       value: "10m"
+    - name: repair
+      description: "Enforce mode: remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge."
+      value: "false"
+    - name: repairMachines
+      description: "With repair: comma-separated Machines whose data exists elsewhere, so that they may be removed while another machine is down."
+      value: ""
   activeDeadlineSeconds: 900
   securityContext:
     fsGroup: 65532
@@ -163,6 +169,10 @@ spec:
         value: "{{workflow.parameters.allowTalosAdmin}}"
       - name: repairAfter
         value: "{{workflow.parameters.repairAfter}}"
+      - name: repair
+        value: "{{workflow.parameters.repair}}"
+      - name: repairMachines
+        value: "{{workflow.parameters.repairMachines}}"
       - name: siteValues
         value: |
           defaults:

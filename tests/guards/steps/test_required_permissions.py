@@ -125,7 +125,7 @@ def test_preflight_waits_for_fresh_machine_status_after_a_workload_api_outage(
     run = Run(simulation)
     ending = run.step("preflight")
     assert (ending.exit, ending.decision) == (code, decision)
-    assert "not reported yet" in run.lines[1]
+    assert "waiting for Cluster API to report the status of homelab-cp-1" in run.lines[1]
 
 
 @pytest.mark.parametrize(("seen_at", "told"), [(NOON, "12:00:00"), (None, "12:00:09")])

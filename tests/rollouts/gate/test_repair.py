@@ -31,21 +31,17 @@ def test_run_replaces_a_down_machine_first_if_that_machine_uses_up_the_unavailab
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_run_refused_because_too_many_machines_are_down_suggests_the_gate_open_command(down):
+def test_run_refused_because_too_many_machines_are_down_offers_a_repair_run_instead_of_an_override(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
-    for name in down[:-1]:
-        cluster.advance(700)
-        run = cluster.run()
-        run.refused("G2")
-        assert "gate open" in run.sentence
-        assert f"--machine {name}" in run.sentence
-        old = cluster.machine(name).owner
-        permit_edits.override(cluster, f"MachineSet/{old.name}", generation=old.generation, floor=old.replicas - 1)
     cluster.advance(700)
-    cluster.run().succeeded()
-    assert (cluster.removed[: len(down)], cluster.judge.peak) == (down, len(down))
+    run = cluster.run()
+    run.refused("G2")
+    assert "gate open" not in run.sentence
+    assert f"--repair {' '.join(f'--machine {name}' for name in down)}" in run.sentence
+    assert cluster.run(repair="true", repairMachines=",".join(down)).exit == 0
+    assert (cluster.removed, cluster.judge.peak) == (down, len(down))
 
 
 @pytest.mark.thorough

@@ -96,7 +96,7 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
     "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
     "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "If the host of"),
-    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "Do not submit a run"),
+    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "--repair --machine"),
     "hold": (on_hold, "An operator has put the rollout on hold.", "annotate cluster homelab capi-rollout/hold-"),
 }
 

@@ -5,13 +5,12 @@ from collections.abc import Collection, Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.order import living, may_swap
-from guards.core.gate.machines.removals import Loss, Removal, loss_of, removals
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of, removals
 from guards.core.gate.machines.tracking import never_ready
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
-from guards.core.permits import MACHINE_SET
-from guards.core.poll import Poll, is_ready
+from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.shared.preconditions import PER_MACHINE, how_to_waive, is_waived, parse_probes
 from guards.shared.remedies import Risk, Step, inspection, new_run, safe, several
@@ -41,23 +40,9 @@ def against_a_wipe(poll: Poll, pool: Pool, machines: Collection[Machine]) -> lis
 
 def to_be_wiped(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a held scale-down may wipe."""
-    next_up = {m.uid for removal in removals(poll, pool) for m in _could_go(poll, pool, removal)}
+    next_up = {m.uid for removal in removals(poll, pool) for m in could_go(poll, pool, removal)}
     machines = [m for m in living(poll.snapshot.machines_in(pool)) if m.outdated or m.uid in next_up]
     return _not_updated_in_place(poll, pool, machines)
-
-
-def _could_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the machines that the controller could remove with this permit.
-
-    A worker's permit names only its MachineSet, which prefers any unhealthy machine to one that is not annotated.
-    """
-    going = list(removal.machines)
-    if removal.permit.kind != MACHINE_SET or not going:
-        return going
-    peers = [m for m in living(poll.snapshot.machines_in(pool)) if m.machine_set == removal.permit.uid]
-    marked = all(m.goes_first for m in going)
-    rivals = (m for m in peers if m not in going and (m.goes_first or not marked))
-    return going + [m for m in rivals if not is_ready(m) or any(may_swap(poll.snapshot, pool, m, g) for g in going)]
 
 
 def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
@@ -75,7 +60,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
     It pages at once, except during another replacement, whose rebuild may end it.
     """
-    found = against_a_wipe(poll, pool, _not_updated_in_place(poll, pool, _could_go(poll, pool, removal)))
+    found = against_a_wipe(poll, pool, _not_updated_in_place(poll, pool, could_go(poll, pool, removal)))
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
     rebuilding = any(each.departed_at for each in records)
     for each in found[:MOST_NAMED]:

@@ -12,6 +12,7 @@ from guards.core.gate.holds import needs_control_plane_run
 from guards.core.gate.machines.order import living
 from guards.core.gate.plan import Turn, is_any_unavailable, plan, wanted
 from guards.core.poll import Poll, is_ready
+from guards.core.rollout.rules.repair import needs_an_operator
 from guards.core.verdict import Finding
 from guards.parameters import BudgetScope, Scope
 from guards.shared.remedies import new_run
@@ -49,6 +50,8 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     """Return why the run cannot finish this step however long it waits; None if it can."""
     if not poll.parameters.enforce or wanted(poll, step):
         return None
+    if poll.parameters.repair:
+        return needs_an_operator(poll)
     first = next((t for t in plan(poll) if t.pool.scope in poll.up_to(step) and t.pool not in poll.parked), None)
     if first and first.hold and first.final and not (first.hold.rule == "hold" and is_any_unavailable(poll)):
         return replace(first.hold, subject=str(first.pool))

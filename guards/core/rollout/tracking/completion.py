@@ -3,6 +3,9 @@
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 
+from guards.core.gate.conditions.data_safety import blocked_replicas
+from guards.core.gate.machines.damage import in_flight
+from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import AFTER_UPDATE, Poll, has_settled, is_available, is_settling, seen_available
 from guards.core.rollout.tracking.connectivity import is_unreachable
@@ -52,10 +55,25 @@ def unfinished(snapshot: Snapshot, scopes: Iterable[Scope]) -> list[str]:
     return reasons
 
 
+def work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+    """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
+    if not poll.parameters.repair:
+        return unfinished(poll.snapshot, scopes)
+    snapshot, moving = poll.snapshot, in_flight(poll)
+    queued = {turn.pool.uid for turn in plan(poll)}
+    reasons = []
+    for pool in (pool for scope in scopes for pool in snapshot.pools_of(scope)):
+        machines = snapshot.machines_in(pool)
+        short = len(machines) + blocked_replicas(poll, pool) < pool.replicas
+        if pool.uid in queued or short or any(m in machines for m in moving):
+            reasons.append(f"{pool}: {', '.join(snapshot.once(_all_pools)[pool.scope, pool.name]) or 'stability'}")
+    return reasons
+
+
 def _rolled(poll: Poll) -> Iterator[str]:
     """Yield the scopes whose machines are all confirmed up to date and available."""
     if not is_unreachable(poll.snapshot):
-        yield from (scope for scope in poll.scopes if not unfinished(poll.snapshot, (scope,)))
+        yield from (scope for scope in poll.scopes if not work_left(poll, (scope,)))
 
 
 ROLLED = Sustained("done", _rolled, looks=3, period=timedelta(seconds=30))

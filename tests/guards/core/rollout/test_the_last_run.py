@@ -97,7 +97,7 @@ def test_preflight_reports_both_that_the_last_run_failed_and_that_another_run_ho
 
 def too_soon(seen: Snapshot, waited: float) -> bool:
     poll = Poll(seen, RunState(started_at=NOON - timedelta(seconds=waited)), parameters())
-    return refused_too_soon(poll, LeaseState()) == "some machines are not reported yet"
+    return refused_too_soon(poll, LeaseState()) is not None
 
 
 def test_preflight_waits_up_to_a_minute_if_a_machines_reported_status_is_stale() -> None:
@@ -123,7 +123,7 @@ def test_preflight_waits_instead_of_refusing_while_machines_from_a_scale_up_are_
     machines = [old("w-1"), machine("w-2"), deleting("w-3"), starting("w-4"), starting("w-5")]
     poll = advance(RunState(started_at=NOON), snapshot(*machines, pools=(pool(CP), workers)), parameters())
     awaited = refused_too_soon(poll, LeaseState(progress=RunState(started_at=NOON, pinned=known)))
-    assert (awaited or "").startswith("more machines") is waits
+    assert (awaited is not None and "w-4, w-5" in awaited.text) is waits
 
 
 def test_failed_run_does_not_block_the_next_run_once_its_pools_are_up_to_date() -> None:

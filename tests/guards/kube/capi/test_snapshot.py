@@ -93,6 +93,7 @@ def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> N
             addresses=("10.0.0.1", "203.0.113.1"),
             hostnames=("w-1",),
             kubelet_silent=True,
+            never_available=True,
             node_ready_since=CREATED,
             remediation_blocked_by=(
                 "it carries the annotation cluster.x-k8s.io/delete-machine",

@@ -1,0 +1,157 @@
+"""Find the runs that could work on a cluster that is over its budget, by asking the gate's own holds about each."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.repairs import why_named
+from guards.core.gate.machines.accounting import holds_scale_down, unavailable
+from guards.core.gate.machines.damage import damage
+from guards.core.gate.machines.health import DOWN_AFTER, is_down, never_had_a_node
+from guards.core.gate.machines.order import living, pools_in_order
+from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.plan import all_holds, plan
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, allowed, is_available, is_hidden
+from guards.core.wording import names
+from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.remedies import Remedy, Risk, Step, new_run
+
+MOST_OFFERS = 3
+PASSING = frozenset({"budget", "hold", "paused"})
+"""The holds that say nothing about a later run: the grace of a revoked permit, and those with a remedy of their own."""
+
+
+def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
+    """Return whether so many machines of these scopes, by default of any, are down that an ordinary run is refused."""
+    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER and not scopes
+    groups = [(scope,) for scope in scopes or SCOPES] + ([SCOPES] if shared else [])
+    return any(sum(_down_in(poll, p) for p in poll.snapshot.pools if p.scope in g) > allowed(poll, *g) for g in groups)
+
+
+def _down_in(poll: Poll, pool: Pool) -> int:
+    machines = poll.snapshot.machines_in(pool)
+    down = [m for m in machines if not (is_available(m) or is_hidden(m))]
+    spare = min(max(0, len(machines) - pool.replicas), sum(map(never_had_a_node, down)))
+    return len(down) - spare + min(max(0, pool.replicas - len(machines)), unavailable(poll, pool))
+
+
+def next_run(poll: Poll, **parameters: object) -> Poll:
+    """Return the poll as a new run with these parameters would see it. It has no waits."""
+    scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
+    fresh = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
+    memory = replace(poll.memory, pinned={}, restored="", damage=None, observes=True, waits=())
+    return Poll(poll.snapshot, memory, poll.parameters.model_copy(update=fresh | parameters))
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """A repair run that is aimed at some machines of one pool, and what the operator does before it."""
+
+    pool: Pool
+    targets: tuple[Machine, ...]
+    scales_down: bool = False
+    marks: bool = False
+
+
+def repair_runs(poll: Poll) -> Iterator[Remedy]:
+    """Yield the repair runs that would get a permit, each with the steps that it needs first."""
+    base = next_run(poll, repair=True, repair_after=DOWN_AFTER)
+    if found := poll.memory.damage:  # this run knows of machines that have been wiped since it began
+        now = damage(base)
+        base = replace(base, memory=replace(base.memory, damage=replace(now, several=now.several or found.several)))
+    attempts = (
+        each for pool in pools_in_order(base) for each in _attempts(base, pool, poll.parameters.repair_machines)
+    )
+    working = (next((way for way in (each, replace(each, marks=True)) if _works(base, way)), None) for each in attempts)
+    offers = (_offer(base, each) for each in working if each)
+    yield from islice(offers, MOST_OFFERS)
+
+
+def _attempts(poll: Poll, pool: Pool, named: Sequence[str]) -> Iterator[Attempt]:
+    machines = living(poll.snapshot.machines_in(pool))
+    down = [m for m in machines if is_down(m, poll) and not m.leaving]
+    shrinks = len(machines) > pool.replicas
+    empty = tuple(m for m in down if is_empty(poll, m) and (m.outdated or shrinks))
+    with_data = [m for m in down if not is_empty(poll, m)]
+    chosen = [m for m in with_data if m.name in named] or [m for m in with_data if m.goes_first and shrinks]
+    # A scale-down gives up a host, so the operator must choose which.
+    groups = [chosen] if chosen else [[m] for m in with_data[:2]] if shrinks else [[m for m in with_data if m.outdated]]
+    yield from (Attempt(pool, tuple(group)) for group in (empty, *groups) if group)
+    gated = holds_scale_down(poll.snapshot, pool) or all(each.replicas < pool.replicas for each in pool.sets)
+    if pool.scope is Scope.WORKERS and len(machines) == pool.replicas and gated:
+        if empty and not _works(poll, Attempt(pool, empty, marks=True)):
+            yield Attempt(pool, empty, scales_down=True)
+        yield from (Attempt(pool, (m,), scales_down=True) for m in (chosen or with_data)[:2] if m.kubelet_silent)
+
+
+def _prepared(poll: Poll, attempt: Attempt) -> tuple[Poll, Pool]:
+    """Return the poll and the pool as they would be after the attempt's steps."""
+    snapshot, pool = poll.snapshot, replace(attempt.pool, replicas=attempt.pool.replicas - attempt.scales_down)
+    targets = [m.name for m in attempt.targets]
+    if attempt.marks:
+        own = {m.uid for m in snapshot.machines_in(pool)}
+        machines = (replace(m, goes_first=m.name in targets) if m.uid in own else m for m in snapshot.machines)
+        snapshot = replace(snapshot, machines=tuple(machines))
+        pool = replace(pool, removal_order=tuple(sorted(pool.removal_order, key=lambda name: name not in targets)))
+    snapshot = replace(snapshot, pools=tuple(pool if each.uid == pool.uid else each for each in snapshot.pools))
+    poll = replace(poll, snapshot=snapshot)
+    named = tuple(m.name for m in attempt.targets if why_named(poll, pool, m))
+    return replace(poll, parameters=poll.parameters.model_copy(update={"repair_machines": named})), pool
+
+
+def _works(poll: Poll, attempt: Attempt) -> bool:
+    after, pool = _prepared(poll, attempt)
+    return _gets_a_permit(after, pool, {m.name for m in attempt.targets})
+
+
+def _gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
+    removals = (each for turn in plan(poll) if turn.pool.uid == pool.uid for each in turn.removals)
+    aimed = (each for each in removals if machines.intersection(m.name for m in each.machines))
+    return any(PASSING.issuperset(hold.rule for hold in all_holds(poll, pool, each)) for each in aimed)
+
+
+def _offer(poll: Poll, attempt: Attempt) -> Remedy:
+    after, pool = _prepared(poll, attempt)
+    targets, named = attempt.targets, after.parameters.repair_machines
+    unused = not named and is_empty(poll, targets[0])
+    shrinks = len(living(poll.snapshot.machines_in(pool))) > pool.replicas
+    what = f"remove one of {names(targets)}" if shrinks and targets[1:] else ""
+    what = what or f"{'remove' if shrinks else 'replace'} {names(targets)}"
+    steps = [(f"make {names(targets)} go first", _marks(poll, attempt))] if attempt.marks else []
+    if attempt.scales_down:
+        why = " for now, so that Cluster API removes a machine" if is_empty(poll, targets[0]) else ""
+        steps.append((f"set replicas of {pool} to {pool.replicas} in git{why}", [""]))
+    run = f"start a repair run to {what}" + (", which never held data" if unused else "")
+    steps.append((run, [commands.submit(after)]))
+    steps[0] = _condition(poll, attempt, named) + steps[0][0], steps[0][1]
+    *first, last = (Step(text, command) for text, typed in steps for command in typed)
+    return new_run(last.command, *first, text=last.text, loss=Risk.DATA if named else Risk.NOTHING)
+
+
+def _condition(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
+    """Return what the operator must know to be true, as the start of a sentence."""
+    target = attempt.targets[0]
+    if attempt.scales_down and not is_empty(poll, target):
+        return f"if the host of {target.name} is lost{' and its data exists elsewhere' if named else ''}, "
+    return f"if the data of {', '.join(named)} exists elsewhere, " if named else ""
+
+
+def _marks(poll: Poll, attempt: Attempt) -> list[str]:
+    machines = living(poll.snapshot.machines_in(attempt.pool))
+    wrong = (m for m in machines if m.goes_first != (m in attempt.targets))
+    return [(commands.unmark if m.goes_first else commands.mark)(poll, m.name) for m in wrong]
+
+
+def control_plane_run(poll: Poll) -> Iterator[Remedy]:
+    """Yield a run of the control plane alone, if only the workers are over their budget and it would get a permit."""
+    if is_over_budget(poll, Scope.CONTROL_PLANE):
+        return
+    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
+    run = next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if not unavailable(run, pool) and _gets_a_permit(run, pool, {m.name for m in run.snapshot.machines_in(pool)}):
+            command = commands.submit(run, "--budget-scope scope" if shared else "", acknowledge=True)
+            text = "roll out only the control plane" + (", with a budget of its own" if shared else "")
+            yield new_run(command, text=text, loss=Risk.SAFEGUARDS if shared else Risk.NOTHING)

@@ -1,0 +1,151 @@
+"""The holds of a repair run, which take the place of the budget and of the rollout order.
+
+It removes only machines that were unavailable when it began, one at a time: a control-plane member, then the empty
+workers, then the workers that may hold data.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate.conditions.priority import queue
+from guards.core.gate.machines.accounting import members
+from guards.core.gate.machines.damage import candidates, damage, down_with_data, in_flight
+from guards.core.gate.machines.emptiness import never_booted
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
+from guards.core.gate.machines.versions import waits_for_control_plane
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, is_available, may_be_starting
+from guards.core.verdict import Finding
+from guards.core.wording import are, few, names
+from guards.parameters import Scope
+from guards.shared.storage import Disks, parse_storage
+
+
+def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield why a repair run withholds this permit. The rules `repair` and `delete-machine` need an operator."""
+    if not removal.machines:
+        return
+    yield from _one_at_a_time(poll, pool)
+    if pool.scope is Scope.WORKERS:
+        yield from _no_successor_before_the_upgrade(poll, pool, removal)
+        yield from _not_requested(poll, pool, removal)
+    yield from _wrong_machine(poll, pool, removal)
+    if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
+        yield from _others_go_first(poll)
+
+
+def _one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
+    moving = in_flight(poll)
+    if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
+        moving = [m for m in moving if m.scope is pool.scope or m.uid not in damage(poll).machines]
+    if moving:
+        yield Finding("order", f"waiting for {names(moving)}")
+    if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
+        yield Finding("order", "waiting for a new Machine")
+    if (found := poll.snapshot.heartbeats) and found.read_at is None and not found.error:
+        yield Finding("order", "waiting for the Node Leases")  # `why_named` needs them
+
+
+def _no_successor_before_the_upgrade(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    staying = len(living(poll.snapshot.machines_in(pool))) - len(removal.machines)
+    if staying < pool.replicas and waits_for_control_plane(poll.snapshot, pool):
+        yield Finding("repair", "Cluster API creates no successor until the control plane has its new version")
+
+
+def _not_requested(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield why the MachineDeployment controller would not use a permit, although a machine is outdated and down."""
+    if blocking := blocking_request(poll, pool, removal):
+        starts = any(m.has_host and may_be_starting(m, poll) and is_empty(poll, m) for m in blocking)
+        text = f"Cluster API removes no outdated machine of this MachineSet while {are(blocking)} unavailable"
+        yield Finding("order" if starts else "repair", text)
+
+
+def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+    """Return the unavailable machines that keep the controller from requesting this removal.
+
+    It lowers a MachineSet that has no available machine as far as `maxUnavailable` allows, which the up-to-date
+    machines use too. Otherwise it lowers only the oldest set that has an unavailable machine, and only if the
+    up-to-date set has none. Source: machinedeployment_rollout_rollingupdate.go in Cluster API 1.14.
+    """
+    own = next(each for each in pool.sets if each.uid == removal.permit.uid)
+    if not (own.outdated and removal.is_repair):
+        return []
+    down = [m for m in living(poll.snapshot.machines_in(pool)) if not is_available(m)]
+    current = [m for m in down if not m.outdated]
+    surplus = sum(each.replicas for each in pool.sets) - pool.replicas
+    if len(current) <= surplus and not any(map(is_available, members(poll.snapshot, pool, own))):
+        return []
+    older = {each.uid for each in pool.sets[: pool.sets.index(own)]}
+    return current or [m for m in down if m.machine_set in older]
+
+
+def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield a hold unless every machine that the controller could pick may go now."""
+    found, first = candidates(poll, pool, removal), next_to_go(poll, pool, removal)
+    if not first:
+        reason = why_named(poll, pool, found[0])
+        yield Finding(
+            "repair", f"{names(found)} may go only if you name {'it' if len(found) == 1 else 'them'}: {reason}"
+        )
+    elif early := [m for m in first if loss_of(poll, m) > Loss.DEGRADED]:
+        yield Finding("repair-after", f"{names(early)} may still come back")
+    elif rivals := [m for m in could_go(poll, pool, removal) if m not in first]:
+        yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(first)}")
+    elif not removal.is_repair:
+        yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(first)}")
+
+
+def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+    """Return the machines of which this removal may take any: the empty ones, or else those that the run may wipe.
+
+    Those that have not been down for long enough are returned only if there is no other.
+    """
+    named = poll.parameters.repair_machines
+    allowed = [m for m in candidates(poll, pool, removal) if m.name in named or not why_named(poll, pool, m)]
+    allowed = [m for m in allowed if is_empty(poll, m)] or allowed
+    return [m for m in allowed if loss_of(poll, m) <= Loss.DEGRADED] or allowed
+
+
+def why_named(poll: Poll, pool: Pool, machine: Machine) -> str:
+    """Return why the machine goes only if the operator names it, or "" if it needs no name."""
+    if is_empty(poll, machine):
+        return _doubt(poll, pool, machine)
+    if len(down := down_with_data(poll)) > 1:
+        return f"{are(down)} down together, so one of them may hold the last copy of some data"
+    if damage(poll).several:
+        return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
+    return ""
+
+
+def keeps_disks(poll: Poll) -> bool:
+    """Return whether a host brings its data disks along to its next machine, even one that never becomes Ready."""
+    return any(entry.disks is Disks.KEPT for entry in parse_storage(poll.parameters.storage))
+
+
+def _doubt(poll: Poll, pool: Pool, machine: Machine) -> str:
+    """Return how removing an empty worker could lose data after all, or "" if it cannot."""
+    if keeps_disks(poll) and len(living(poll.snapshot.machines_in(pool))) > pool.replicas:
+        return f"scaling {machine.name} away gives up the data disks that its host has kept"
+    found = poll.snapshot.heartbeats
+    if found and machine.has_host and not machine.node and machine.name in never_booted(poll):
+        if found.error:
+            return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
+        if unclaimed := sorted(set(found.beats).difference(m.node for m in poll.snapshot.machines)):
+            return f"Node {few(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
+    return ""
+
+
+def _others_go_first(poll: Poll) -> Iterator[Finding]:
+    pending = [(pool, removal) for pool, found in queue(poll) for removal in found if removal.machines]
+    if members_down := [m for m in down_with_data(poll) if m.scope is Scope.CONTROL_PLANE]:
+        queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
+        yield Finding(
+            "order" if queued else "repair", f"the control plane must be repaired first ({names(members_down)})"
+        )
+    for pool, removal in pending:
+        if (
+            removal.loss is Loss.NOTHING
+            and next_to_go(poll, pool, removal)
+            and not blocking_request(poll, pool, removal)
+        ):
+            yield Finding("order", f"{removal} is empty and goes first")

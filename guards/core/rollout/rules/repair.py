@@ -1,0 +1,120 @@
+"""When a repair run fails. It tolerates the machines that it found down, and does not wait for an operator."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.explain.deletions import stuck_deletions
+from guards.core.explain.other_runs import is_over_budget, next_run
+from guards.core.explain.remedies import remedies
+from guards.core.gate import commands
+from guards.core.gate.conditions.checks import is_failing
+from guards.core.gate.conditions.data_safety import blocked_replicas
+from guards.core.gate.conditions.hooks import is_due
+from guards.core.gate.conditions.records import closing_waits_of, open_replacements
+from guards.core.gate.machines.accounting import counted, unpermitted
+from guards.core.gate.machines.damage import damage, down_with_data, in_flight
+from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.plan import FINAL, Turn, plan, wanted
+from guards.core.model import Machine
+from guards.core.poll import Poll, age, is_ready, may_be_starting, others
+from guards.core.rollout.rules.counts import counts_of
+from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.verdict import Finding, Wait
+from guards.core.wording import are, names, with_causes
+from guards.parameters import Scope
+from guards.shared.remedies import Remedy, new_run, rerun
+
+NEEDS_OPERATOR = FINAL | {"delete-machine"}
+
+
+def outages(poll: Poll) -> Iterator[Finding]:
+    """Yield what ends a repair run at once, as a budget violation ends an ordinary one."""
+    members = counts_of(poll, Scope.CONTROL_PLANE)
+    if members.unexplained_slots > 1:
+        text = f"control-plane: {members.missing} of {members.slots} members are down, and a repair run allows one"
+        yield Finding("quorum", with_causes(text, members.not_ready), gist=text)
+    failed = [m for m in living(others(poll.snapshot)) if _has_failed(poll, m)]
+    removed = [m for m in unpermitted(poll.snapshot) if not is_empty(poll, m)]
+    if new := [m for m in (*failed, *removed) if m.uid not in damage(poll).machines]:
+        text = f"{names(new)} became unavailable during the repair run"
+        yield Finding("repair", with_causes(text, new), gist=text)
+
+
+def _has_failed(poll: Poll, machine: Machine) -> bool:
+    seen = poll.memory.milestones.get(machine.uid)
+    has_started = (seen is not None and seen.was_ready) or not may_be_starting(machine, poll)
+    return has_started and is_down(machine, poll) and not (is_ready(machine) or is_empty(poll, machine))
+
+
+def needs_an_operator(poll: Poll) -> Finding | None:
+    """Return why the repair run can do nothing more by itself, or None. It first completes the current machine."""
+    if wanted(poll, Scope.WORKERS) or counted(poll):
+        return None
+    if deadlock := next((each for each in poll.memory.waits if each.rule == "deadlock"), None):
+        return _with_remedies(poll, Finding(deadlock.rule, deadlock.reason))
+    turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
+    if any(_will_move(poll, turn) for turn in turns):
+        return None
+    if deletion := next(stuck_deletions(poll), None):
+        return _with_remedies(poll, deletion)
+    if _is_busy(poll):
+        return None
+    stuck = (each for turn in turns for each in _stuck(poll, turn))
+    closing = (
+        w.finding for each in open_replacements(poll) for w in closing_waits_of(poll, each) if _is_hopeless(poll, w)
+    )
+    cause = next(stuck, None) or next(closing, None)
+    return cause and _with_remedies(poll, cause)
+
+
+def _is_busy(poll: Poll) -> bool:
+    snapshot = poll.snapshot
+    short = (p for p in snapshot.pools if len(snapshot.machines_in(p)) + blocked_replicas(poll, p) < p.replicas)
+    hooks = has_running_hooks(poll) or any(is_due(poll, each) for each in open_replacements(poll))
+    return bool(in_flight(poll)) or any(short) or hooks
+
+
+def _will_move(poll: Poll, turn: Turn) -> bool:
+    if turn.waits:
+        return not any(_is_hopeless(poll, each) for each in turn.waits)
+    return turn.hold is not None and turn.hold.rule == "repair-after"
+
+
+def _stuck(poll: Poll, turn: Turn) -> Iterator[Finding]:
+    yield from (each.finding for each in turn.waits if _is_hopeless(poll, each))
+    if turn.hold and not turn.waits and turn.hold.rule in NEEDS_OPERATOR:
+        yield replace(turn.hold, subject=str(turn.pool))
+
+
+def _is_hopeless(poll: Poll, wait: Wait) -> bool:
+    """Return whether the wait needs a person, or is for a check that may need a machine that is down.
+
+    A check may also fail because storage is rebuilding, so each successor first gets `repairAfter` for that.
+    """
+    arrivals = (each.available_at for each in open_replacements(poll) if each.available_at)
+    rebuilding = any(age(at, poll) < poll.parameters.repair_after for at in arrivals)
+    if is_failing(wait):
+        return bool(down_with_data(poll)) and not rebuilding
+    return wait.urgent
+
+
+def _with_remedies(poll: Poll, cause: Finding) -> Finding:
+    """Add the ways out, except that of merely repeating this run."""
+    again = commands.submit(poll)
+    ways = (each for each in remedies(poll) if each.commands != (again,) or each.first)
+    own = tuple(each for each in cause.remedies if not each.only_starts_a_run or cause.rule in FINAL)
+    later = () if cause.rule in NEEDS_OPERATOR else (rerun(again, "repeat the repair run once the cause is fixed"),)
+    return replace(cause, remedies=(*ways, *own, *later))
+
+
+def what_comes_next(poll: Poll) -> Finding:
+    """Return the state in which a repair run leaves the cluster, and the next step."""
+    down = [m for m in living(others(poll.snapshot)) if m.uid in damage(poll).machines]
+    state = f"{are(down)} still down, and no removal is pending" if down else "nothing is left to repair"
+    ordinary = next_run(poll)
+    ways: tuple[Remedy, ...] = remedies(poll) if down else ()
+    if plan(ordinary) and not is_over_budget(poll):
+        ways += (new_run(commands.submit(ordinary), text="continue the rollout"),)
+    return Finding("repair", state, remedies=ways)
