@@ -12,6 +12,7 @@ from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committ
 from workflows.manifests.admission import objects
 from workflows.plan.document import of_files
 from workflows.plan.files import read
+from workflows.verify.appliers.pruning import Fate, fate
 from workflows.verify.findings import Finding
 from workflows.verify.judge import OF_A_CHANGE
 
@@ -116,6 +117,7 @@ NAMESPACES: dict[str, tuple[Files, Files, list[str]]] = {
     "Flux stops pruning in the same commit": ({}, GONE | {BY: flux("lab", "./lab")}, ERROR),
     "Flux starts pruning in the same commit": ({BY: flux("lab", "./lab")}, GONE | {BY: FLUX}, ERROR),
     "annotated for Flux": (marked(BY_FLUX), GONE, NOTHING),
+    "ignored by Flux": (marked("kustomize.toolkit.fluxcd.io/ssa: Ignore"), GONE, NOTHING),
     "labelled for Flux": ({NS: namespace(labels=BY_FLUX)}, GONE, NOTHING),
     "annotated for the other tool": (marked(f"{BY_ARGO_CD}Prune=false"), GONE, ERROR),
     "annotated, applied from elsewhere": (marked(BY_FLUX) | {BY: None}, GONE, NOTHING),
@@ -127,6 +129,8 @@ NAMESPACES: dict[str, tuple[Files, Files, list[str]]] = {
     "Kustomization renamed": ({}, {BY: flux("new", "./lab", PRUNING)}, ERROR),
     "Kustomization orphans": ({BY: flux("lab", "./lab", f"{PRUNING}, deletionPolicy: Orphan")}, {BY: None}, NOTHING),
     "Kustomization collects": ({BY: flux("lab", "./lab", ", deletionPolicy: Delete")}, {BY: None}, ERROR),
+    "Kustomization was suspended": ({BY: flux("lab", "./lab", f"{PRUNING}, suspend: true")}, {BY: None}, NOTHING),
+    "Kustomization never pruned": ({BY: flux("lab", "./lab")}, {BY: None}, NOTHING),
     "Application deleted": ({BY: ARGO}, {BY: None}, NOTHING),
     "Application cascades": ({BY: CASCADING}, {BY: None}, ERROR),
     "cascade ignores Prune=false": (marked(f"{BY_ARGO_CD}Prune=false") | {BY: CASCADING}, {BY: None}, ERROR),
@@ -145,6 +149,15 @@ def test_dropped_namespace_is_an_error_if_it_has_machines_and_would_be_deleted(
     tmp_path: Path, before: Files, after: Files, expected: list[str]
 ) -> None:
     assert levels(tmp_path, before, after) == expected
+
+
+@pytest.mark.parametrize(
+    ("annotation", "expected"), [("a: b", Fate.DELETED), ("helm.sh/resource-policy: keep", Fate.KEPT)]
+)
+def test_helm_release_deletes_what_is_not_annotated(tmp_path: Path, annotation: str, expected: Fate) -> None:
+    release = "apiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {name: lab}\n"
+    by, item = loaded(tmp_path, {"all.yaml": f"{release}---\n{namespace(annotations=annotation)}"}).written
+    assert fate(item, by, by) == fate(item, by, None) == expected
 
 
 @pytest.mark.parametrize(("by", "after"), [(FLUX, GONE), (ARGO, GONE), (CASCADING, {BY: None}), (None, GONE)])

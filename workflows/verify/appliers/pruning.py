@@ -3,7 +3,7 @@
 from enum import Enum, auto
 from typing import NamedTuple
 
-from workflows.verify.objects import Object
+from workflows.verify.objects import FLUX, Object
 
 CASCADES = "resources-finalizer.argocd.argoproj.io"
 """The finalizer with which a deleted Application deletes its objects."""
@@ -33,10 +33,11 @@ class Mark(NamedTuple):
 
 MARKS = {
     "Application": Mark(_SYNC_OPTIONS, "Prune=false,Delete=false"),
-    "Kustomization": Mark("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+    "Kustomization": Mark(f"{FLUX}/prune", "disabled"),
     "HelmRelease": Mark("helm.sh/resource-policy", "keep"),
 }
 """The annotation that stops pruning, by the applier's kind."""
+_KEPT_BY_FLUX = MARKS["Kustomization"], Mark(f"{FLUX}/reconcile", "disabled"), Mark(f"{FLUX}/ssa", "ignore")
 
 
 def fate(item: Object, was: Object | None, now: Object | None) -> Fate:
@@ -54,11 +55,15 @@ def fate(item: Object, was: Object | None, now: Object | None) -> Fate:
         return _by_argo_cd(item, was, now)
     if was.kind == "HelmRelease":
         return Fate.KEPT if _is_kept_by_helm(item) else Fate.DELETED
-    prunes = any(_prunes(each) for each in (was, now) if each)
-    collects = now is None and was.root.text("spec", "deletionPolicy") in ("Delete", "WaitForTermination")
-    if now is None and was.root.text("spec", "deletionPolicy") == "Orphan":
-        return Fate.KEPT
-    return Fate.DELETED if (prunes or collects) and not _is_kept_by_flux(item) else Fate.KEPT
+    deletes = _prunes(was) or _prunes(now) if now else _deletes_its_objects(was)
+    return Fate.DELETED if deletes and not _is_kept_by_flux(item) else Fate.KEPT
+
+
+def _deletes_its_objects(kustomization: Object) -> bool:
+    """Return whether a Flux Kustomization takes its objects along when it is deleted."""
+    policy = kustomization.root.text("spec", "deletionPolicy") or "MirrorPrune"
+    deletes = _prunes(kustomization) if policy == "MirrorPrune" else policy != "Orphan"
+    return deletes and kustomization.root.text("spec", "suspend") != "True"
 
 
 def _by_argo_cd(item: Object, was: Object, now: Object | None) -> Fate:
@@ -84,8 +89,8 @@ def _options(item: Object) -> list[str]:
 
 
 def _is_kept_by_flux(item: Object) -> bool:
-    key, value = MARKS["Kustomization"]
-    return any(item.root.text("metadata", field, key).lower() == value for field in ("annotations", "labels"))
+    fields = "annotations", "labels"
+    return any(item.root.text("metadata", at, key).lower() == value for at in fields for key, value in _KEPT_BY_FLUX)
 
 
 def _is_kept_by_helm(item: Object) -> bool:
