@@ -261,7 +261,7 @@ class Result:
     Empty after a success, and after an error that has only a message.
     """
     label: str = dataclasses.field(default="", compare=False)
-    """Preflight's decision, if the status message of a failure begins with it."""
+    """The kind of failure with which the status message begins, such as preflight's decision `refused`. Often empty."""
 
     @classmethod
     def failed(cls, code: Exit, *causes: Finding, label: str = "") -> "Result":

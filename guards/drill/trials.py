@@ -66,8 +66,7 @@ def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple
     if said and trial.method is Method.IMPORTS:
         return f"{said[1]}; give the hook an image that has it", EXPORT
     if said and trial.method is Method.STORAGE:
-        cause, _, command = said[1].partition("; next: ")
-        return cause, command or logs
+        return said[1], output(node, "result") or logs
     if "is forbidden" in message:  # there is no pod to describe
         cause = CANNOT_START + message.partition("is forbidden: ")[2]
         return cause, f"{kubectl} get serviceaccounts" if "service account" in cause else EXPORT

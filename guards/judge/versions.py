@@ -63,7 +63,7 @@ def _step(successor: Successor, rule: str) -> str:
     before = successor.before if successor.is_control_plane else None
     was, wanted = before.version.text() if before else "", successor.version.text()
     step = unsupported_step([was], wanted) if _is_usable(was) and _is_usable(wanted) else None
-    return sentences.advised(step[1], [safe(step[2])]) if step and step[0] == rule else ""
+    return sentences.with_fix(step[1], [safe(step[2])]) if step and step[0] == rule else ""
 
 
 def worker_skew(successor: Successor) -> Iterator[Finding]:

@@ -3,7 +3,11 @@
 All derive from `KubeError`, and each has the exit code that it causes.
 """
 
+from typing import Self
+
 from guards.exits import Exit
+from guards.shared import sentences
+from guards.shared.remedies import Remedy
 
 
 class KubeError(Exception):
@@ -11,6 +15,18 @@ class KubeError(Exception):
 
     exit = Exit.BUG
     """The exit code of a process that cannot recover from this error."""
+    remedies: tuple[Remedy, ...] = ()
+
+    def advising(self, *remedies: Remedy) -> Self:
+        self.remedies = remedies
+        return self
+
+    @property
+    def cause(self) -> str:
+        return super().__str__()
+
+    def __str__(self) -> str:
+        return sentences.advised(self.cause, self.remedies) if self.remedies else self.cause
 
 
 class Unreachable(KubeError):

@@ -34,7 +34,8 @@ Each type has its own space, so that a flood of one type cannot displace the oth
 """
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
 COMMANDS_LIMIT = 32 * 1024
-CAUSES_LIMIT = 12 * 1024
+CAUSES_LIMIT, RETRIED_CAUSES = 12 * 1024, 1024
+"""The bytes for the findings in the `end` event of a last pod, and of one that Argo will retry."""
 _RESERVED = 512
 """The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TextIO
 
 from guards.core.history import Ended, Event, Reported
-from guards.core.verdict import Finding, Result
+from guards.core.verdict import Finding, Result, storable
 from guards.exits import RETRIED, Exit
 from guards.output import event_log
 from guards.output.timeline import OF_A_RETRIED_ATTEMPT, OF_A_RUN, Timeline
@@ -146,7 +146,8 @@ class Journal:
         cited = result.causes if result.exit is Exit.REFUSED else ()  # a timeout cites rules only as context
         rule = next((each.rule for each in reversed(cited) if each.rule), "")
         message, counters = result.reason_within(event_log.TEXT_LIMITS[Ended.type]), (self._replaced, self._updated)
-        return Ended(now, int(result.exit), message, result.commands, rule, *counters, result.findings, result.label)
+        causes = storable(result.findings, event_log.RETRIED_CAUSES) if result.exit in RETRIED else result.findings
+        return Ended(now, int(result.exit), message, result.commands, rule, *counters, causes, result.label)
 
     def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
         """Log one line, and add `event` to the run's events if it is given. Do nothing once the step has ended.

@@ -7,7 +7,6 @@ An unresponsive receiver costs the step only a few seconds each minute. Errors a
 receiver's URL is a secret.
 """
 
-import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -21,7 +20,7 @@ from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import is_supported
-from guards.kube.api.transport import Limits, Transport
+from guards.kube.api.transport import Limits, Transport, kind_of
 from guards.kube.errors import KubeError
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
@@ -68,8 +67,7 @@ class Receiver:
         try:
             status = transport.send("POST", asked.url, asked.headers, asked.body, seconds=LONGEST).status
         except KubeError as error:
-            cause = re.split("[:,]", str(error))[0]
-            return f"{self.form} cannot be reached{' through its proxy' if proxy else ''} ({cause})"
+            return f"{self.form} cannot be reached{' through its proxy' if proxy else ''} ({kind_of(error)})"
         finally:
             transport.close()
         return None if 200 <= status < 300 else f"{self.form} answered {status}"

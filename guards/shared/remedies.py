@@ -26,6 +26,8 @@ class Purpose(StrEnum):
     FIX = "fix"
     INSPECT = "inspect"
     """It only reads."""
+    EXPLAIN = "explain"
+    """It refers to `explain`, which therefore leaves it out."""
     BRAKE = "brake"
     """It stops further removals, so it is safe even while etcd has no quorum."""
     RUN = "run"

@@ -35,6 +35,11 @@ def advised(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> s
     return _fitted(cause, [tuple(remedies)], limit)
 
 
+def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
+    """Return the cause and how to correct a file, for an output that has a next command of its own."""
+    return f"{cause}; {', or '.join(remedy.text for remedy in by_loss(remedies))}"
+
+
 def cited(cause: Cause) -> str:
     """Return a finding's subject, text and rule, without its remedies."""
     return _about(cause) + _tag(cause)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 
-from guards.core.verdict import Decision, Result
+from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import Unreadable
@@ -43,7 +43,18 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
 }
 
 
-_LEADS = {Exit.FORBIDDEN: "not permitted:", Exit.CONTRACT: "incompatible:", Exit.REFUSED: "refused:"}
+_LABELS = {Exit.FORBIDDEN: "not permitted", Exit.CONTRACT: "incompatible", Exit.REFUSED: Decision.REFUSED.value}
+
+
+def _of_error(error: KubeError | Unreadable) -> Result:
+    cause = (
+        Finding("", error.cause, remedies=error.remedies) if isinstance(error, KubeError) else Finding("", str(error))
+    )
+    label = _LABELS.get(error.exit, "")
+    if cause.remedies:
+        return Result.failed(error.exit, cause, label=label)
+    # Its text may end with a command, which a full stop would change.
+    return Result(error.exit, ": ".join(filter(None, (label, cause.text))), causes=(cause,), label=label)
 
 
 def run_step(verb: str, environment: Environment, parameters: Parameters) -> Result:
@@ -62,7 +73,6 @@ def run_step(verb: str, environment: Environment, parameters: Parameters) -> Res
             try_revoke(environment.cluster, environment.clock, parameters)
         if not isinstance(error, KubeError | Unreadable):
             raise
-        sentence = " ".join(filter(None, (_LEADS.get(error.exit), str(error))))
-        result = Result(error.exit, sentence, Decision.REFUSED if verb == "preflight" else None)
+        result = replace(_of_error(error), decision=Decision.REFUSED if verb == "preflight" else None)
     environment.journal.end(result.seen_at or environment.clock.now(), result)
     return replace(result, sentence=result.text)

@@ -30,6 +30,7 @@ from guards.probes.prober import Prober
 from guards.runner.loop import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.shared.preconditions import parse_probes
+from guards.shared.remedies import safe
 from guards.steps.environment import Environment
 
 UNLISTED = (
@@ -112,7 +113,8 @@ def require_permissions(
 
 def _complain(missing: list[str]) -> None:
     if missing:
-        raise Forbidden(f"{'; '.join(missing)}; next: kubectl apply -k overlay/management/capi-rollout")
+        apply = safe("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
+        raise Forbidden("; ".join(missing)).advising(apply)
 
 
 def workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:

@@ -49,7 +49,7 @@ class Accounts:
 
     def refusal(self, cause: str) -> Refused:
         connect = cli_hint("connect", self.values["cluster"], self.values["namespace"])
-        return Refused(f"{cause}; next: {connect}", final=True)
+        return Refused(cause, final=True, command=connect)
 
     @property
     def _key(self) -> str:

@@ -62,16 +62,16 @@ class Pod:
             else:
                 result = self._run(entry, phase, values, only_access=verb == ACCESS)
         except Refused as refusal:
-            self._fail(str(refusal))
+            apart = verb.startswith(TRIAL)  # the row of a trial has a field for the command
+            self._fail(refusal.cause if apart else str(refusal))
+            self._output(refusal.command if apart else "")
             if values.get(SKIP):
                 _say(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
             return Exit.REFUSED
         except Exception as error:
             self._fail(f"internal error: {error!r}")
             raise
-        if result:
-            self.outputs.mkdir(parents=True, exist_ok=True)
-            (self.outputs / "result").write_text(result)
+        self._output(result)
         _say(f"{entry.name} {verb}: done")
         return Exit.DONE
 
@@ -111,6 +111,11 @@ class Pod:
             call = Call(entry, values, client(KUBECONFIGS), changer, self.sleep, _say)
             persist(call, self.monotonic, verify, end)
             return "" if only_access else Sequence(phase, call, system_of(entry), profile, self.monotonic).run(end)
+
+    def _output(self, result: str) -> None:
+        if result:
+            self.outputs.mkdir(parents=True, exist_ok=True)
+            (self.outputs / "result").write_text(result)
 
     def _fail(self, text: str) -> None:
         _say(text)

@@ -6,6 +6,8 @@ from importlib import import_module
 from typing import Any, Protocol, cast
 
 from guards.kube.api.client import Client
+from guards.shared import sentences
+from guards.shared.remedies import safe
 from guards.shared.storage import Entry
 
 FRESH = 30
@@ -18,9 +20,9 @@ class Refused(Exception):
     The step asks again until shortly before its timeout, unless `final` is set.
     """
 
-    def __init__(self, text: str, *, final: bool = False) -> None:
-        super().__init__(text)
-        self.final = final
+    def __init__(self, text: str, *, final: bool = False, command: str = "") -> None:
+        super().__init__(sentences.advised(text, [safe("", command)] if command else []))
+        self.cause, self.final, self.command = text, final, command
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from typing import Any
 import yaml
 from yaml.constructor import SafeConstructor
 
+WRONG_TYPE = "a value has the wrong type"
 FAILED_TEST = "a JSON6902 test operation fails"
 _UNKNOWN_KEYS = re.compile(r"([^\n]*)unknown keys found during decoding:\n(.*)", re.DOTALL)
 _KIND = re.compile(r"error decoding document (\w+)/(\w+)/")
@@ -35,7 +36,7 @@ _CAUSES = {
     "rfc6902 patches": "a JSON6902 operation is malformed, or its path does not exist",
     "not registered": "a document has an unknown kind or apiVersion",
     "missing kind|missing apiVersion": "a document lacks kind or apiVersion",
-    "cannot unmarshal|cannot construct": "a value has the wrong type",
+    "cannot unmarshal|cannot construct": WRONG_TYPE,
     "already defined": "a key occurs twice",
     "duplicate document": "a document occurs twice",
     "decode error: yaml": "it is not valid YAML",

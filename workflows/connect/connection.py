@@ -15,6 +15,7 @@ from guards.exits import Exit
 from guards.kube.access import LEASE, SECRET, Kind
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
+from guards.kube.api.transport import CERTIFICATE, kind_of
 from guards.kube.errors import Forbidden, KubeError, NotFound, Unauthenticated, Unreachable
 from guards.kube.fields import text
 from guards.kube.ports import Object
@@ -195,7 +196,7 @@ def _prove_directly(account: Account, kubeconfig: bytes) -> str:
         try:
             _prove(client, account)
         except Unreachable as error:
-            if "its certificate: " in str(error):  # it would fail in the pods too
+            if kind_of(error) == CERTIFICATE:  # it would fail in the pods too
                 raise Problem(Exit.REFUSED, f"{error}. No kubeconfig was stored. Next: pass --server URL") from error
             return str(error).rpartition(f"{client.connection.server}: ")[2]
     return ""

@@ -100,7 +100,7 @@ def notice(level: Level, finding: Finding, **more: Any) -> Insight:
     """Return the notice for a finding. Its text refers to the commands, which `status` prints below it."""
     what, commands = sentences.referring(finding)
     cause = f"{finding.machine} {finding.text}" if finding.machine else whole(finding)
-    fields = {"what": what, "commands": commands, "headline": cause, "details": tuple(clauses(whole(finding))), **more}
+    fields = {"what": what, "commands": commands, "headline": cause, "details": tuple(clauses(cause)), **more}
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 

@@ -89,8 +89,10 @@ def _distinct(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies by loss, without those that repeat an earlier one in other words or with other flags."""
     found: dict[object, Remedy] = {}
     for each in by_loss(remedies):
-        starts_a_run = each.purpose in (Purpose.RUN, Purpose.RERUN)
-        found.setdefault(each.first if starts_a_run else each.commands or each, each)
+        if each.purpose is Purpose.RERUN and any(one.only_starts_a_run for one in found.values()):
+            continue
+        # The run and the CLI may give one `submit` different flags.
+        found.setdefault((each.first, each.text) if each.purpose is Purpose.RUN else each.commands or each, each)
     return tuple(found.values())
 
 

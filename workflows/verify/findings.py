@@ -1,6 +1,6 @@
 """The findings that verify reports, and its catalogue of rules."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from workflows.verify import shell
@@ -28,6 +28,8 @@ class Finding:
     """The message, with the actual and the expected state."""
     next: str
     """A suggested command. It is safe to paste, because values from the tree are quoted."""
+    missing: str = field(default="", compare=False)
+    """The kind of the object that a dangling reference names."""
 
     @property
     def sentence(self) -> str:

@@ -9,7 +9,7 @@ from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, permit_name
-from guards.shared.remedies import Remedy, Risk, Step, inspection
+from guards.shared.remedies import Purpose, Remedy, Risk, inspection, safe
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
 DOCTOR = "capi-rollout doctor"
@@ -71,6 +71,10 @@ def loss_of_removing(machine: Machine) -> Risk:
     return Risk.QUORUM if machine.scope is Scope.CONTROL_PLANE else Risk.DATA
 
 
+def see_explain(poll: Poll) -> Remedy:
+    return Remedy("see the current state and remedies", cli(poll, "explain"), Risk.NOTHING, purpose=Purpose.EXPLAIN)
+
+
 def check_machines(poll: Poll) -> Remedy:
     return inspection("check the machines", kubectl(poll, "get machines"))
 
@@ -79,9 +83,9 @@ def check_cluster(poll: Poll) -> Remedy:
     return inspection("check the Cluster", kubectl(poll, f"describe cluster {poll.snapshot.cluster.name}"))
 
 
-def lift_hold(poll: Poll) -> Step:
+def lift_hold(poll: Poll) -> Remedy:
     command = kubectl(poll, f"annotate cluster {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
-    return Step("remove the hold annotation", command)
+    return safe("remove the hold annotation", command)
 
 
 def nudge(poll: Poll, pool: Pool) -> str:

@@ -13,7 +13,7 @@ from guards.judge.talos.readers import needs
 from guards.judge.talos.releases import TESTED, label
 from guards.judge.talos.rendering import DATA, NETWORK, Patch, Rendering, declared, is_generated, on_servers
 from guards.judge.talos.reporting import PLACEHOLDER, is_metal, report
-from guards.talos.causes import FAILED_TEST, WITHHELD, cause
+from guards.talos.causes import FAILED_TEST, WITHHELD, WRONG_TYPE, cause
 from guards.talos.talosctl import SWITCH, Base, Talosctl, Unavailable
 from guards.talos.versions import minor
 
@@ -125,7 +125,7 @@ def _finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: 
     text = f"{said}; a new machine would not start, so correct it in git"
     if verdict.may_be_newer:
         text += f", or use a newer talosctl if that knows it ({_CHOOSE})"
-    elif verdict.cause.startswith(WITHHELD) or "wrong type" in verdict.cause:
+    elif verdict.cause.startswith(WITHHELD) or WRONG_TYPE in verdict.cause:
         kind = "controlplane" if successor.is_control_plane else "worker"
         text += (
             f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "

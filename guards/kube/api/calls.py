@@ -79,7 +79,7 @@ class Calls:
             try:
                 answer = self._timed(method, path, body, budget)
             except ConnectionFailed as broken:
-                error: KubeError = ConnectionFailed(f"{what}: {self.connection.server}: {broken}")
+                error: KubeError = ConnectionFailed(f"{what}: {self.connection.server}: {broken}", broken.kind)
             except TooLarge as large:
                 raise TooLarge(f"{what}: {self.connection.server}: {large}") from large
             except Unreachable as final:

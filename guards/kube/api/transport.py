@@ -20,19 +20,32 @@ from urllib3.exceptions import HTTPError
 
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.sockets import pools
-from guards.kube.errors import Unreachable
+from guards.kube.errors import KubeError, Unreachable
 from guards.shared.text import split_login
 
 _PIECE = 65536
 """The chunk size in bytes for reading a response body."""
+CERTIFICATE, TIMEOUT = "its certificate", TimeoutError.__name__
 
 
 class ConnectionFailed(Unreachable):
     """The HTTP exchange failed: no connection, a reset, a truncated body or a timeout. A read may be retried."""
 
+    def __init__(self, text: str, kind: str = TIMEOUT) -> None:
+        super().__init__(text)
+        self.kind = kind
+        """`CERTIFICATE` or the name of the underlying error. Unlike the message, it never quotes a URL."""
+
 
 class TooLarge(Unreachable):
     """The response body exceeds `Limits.body`."""
+
+
+def kind_of(error: KubeError) -> str:
+    """Return a few words for an error of a `Transport`, for a message that must not quote a secret URL."""
+    if isinstance(error, ConnectionFailed):
+        return error.kind
+    return "the response is too large" if isinstance(error, TooLarge) else "no valid response"
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +124,8 @@ class Transport:
             yield response
         except (HTTPError, OSError) as error:
             if not self._late:
-                raise ConnectionFailed(_cause(error) + self._route()) from error
+                kind, detail = _cause(error)
+                raise ConnectionFailed(f"{kind}: {detail}{self._route()}", kind) from error
         finally:
             timer.cancel()
             unfinished = response is None or not response.closed
@@ -210,11 +224,11 @@ def _connect(connect: Callable[[], socket.socket], dialing: Future[socket.socket
         connection.close()
 
 
-def _cause(error: BaseException) -> str:
-    """Return the innermost message of an exception chain such as ProtocolError('…', ConnectionResetError(104, …))."""
+def _cause(error: BaseException) -> tuple[str, str]:
+    """Return the kind and the message of the innermost error, as in ProtocolError('…', ConnectionResetError(…))."""
     while (inner := error.__cause__ or error.__context__) is not None:
         error = inner
     if isinstance(error, ssl.SSLCertVerificationError):  # its reason is only that verification failed
-        return f"its certificate: {error.verify_message}, expected a valid one of this cluster's authority"
+        return CERTIFICATE, f"{error.verify_message}, expected a valid one of this cluster's authority"
     text = getattr(error, "reason", None) or getattr(error, "strerror", None) or error
-    return f"{type(error).__name__}: {text}"
+    return type(error).__name__, str(text)

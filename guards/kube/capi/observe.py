@@ -36,6 +36,7 @@ from guards.kube.rate_limit import LISTS, Pace
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.check_specs import Check
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.remedies import inspection
 
 RELIST_ALL = timedelta(minutes=5)
 
@@ -185,7 +186,7 @@ class Observer:
         try:
             return self._listings.one(CLUSTER, self.parameters.cluster_name, rows.cluster_row)
         except NotFound as error:
-            raise NotFound(f"{error}; next: kubectl get clusters -A") from error
+            raise NotFound(str(error)).advising(inspection("list the Clusters", "kubectl get clusters -A")) from error
 
     def _control_plane(self, named: Reference) -> rows.PoolRow | None:
         adapters = sorted(registry.of_kind(named.kind), key=lambda each: each is not self._adapter)

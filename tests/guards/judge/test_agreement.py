@@ -144,7 +144,7 @@ def run_rejects(commit: Commit, talosctl: Path, enabled: str = "talosctl,images"
     given = parameters(enforce="true", preconditions=enabled, waive=waive)
     prober = Prober(Live(objects_of(commit)), given, parse_probes(enabled), Tools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
     poll = Poll(prober.with_results(state), RunState(started_at=state.taken_at), given)
-    return [each.text for each in reasons_not_to_start(poll)]
+    return [each.advised for each in reasons_not_to_start(poll)]
 
 
 @pytest.fixture

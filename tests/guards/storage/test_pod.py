@@ -124,4 +124,5 @@ def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
     assert workload.run("trial afterMachine") == (Exit.DONE, "")
     assert "may not list deployments" in workload.run("trial afterMachine", nodes="a")[1]
     (workload.folder / KUBECONFIGS / KEY).unlink()
-    assert "is missing; next: capi-rollout connect" in workload.run("trial afterMachine")[1]
+    assert "is missing" in workload.run("trial afterMachine")[1]
+    assert (workload.folder / "outputs" / "result").read_text().startswith("capi-rollout connect ")

@@ -48,7 +48,7 @@ BUGS = (
         T + "preflight.py::test_preflight_succeeds_and_reports_bootstrapping_if_the_control_plane_is_not_initialised_yet"),
     Bug("scaling-is-a-roll", PREFLIGHT, "if is_scaling(poll, ledger):", "if False:",
         T + "preflight.py::test_preflight_reports_a_pool_as_scaling_if_its_machine_count_differs_from_its_replicas"),
-    Bug("unhealthy-passes", PREFLIGHT, "if any(_has_failed(machine, poll) for machine in poll.machines):", "if False:",
+    Bug("unhealthy-passes", PREFLIGHT, "if failed := [machine for machine in poll.machines if _has_failed(machine, poll)]:", "if False:",
         T + "preflight.py::test_preflight_refuses_the_cluster_as_unhealthy_if_a_machine_is_down_and_nothing_is_rolling_out"),
     Bug("converged-too-early", "guards/core/rollout/preflight.py", "age(newest, poll) < SETTLED",
         "False",

@@ -148,7 +148,7 @@ BUGS = (
         ODD + "test_error_for_an_invalid_lease_annotation_gives_its_name_and_a_repair_command"),
     Bug("k-two-reboots", KEPT, "        if counted.count((act.uid, act.action)) > 1:\n", "        if False:\n",
         ODD + "test_lease_is_malformed_if_it_lists_both_a_completed_and_a_pending_reboot_for_one_machine"),
-    Bug("k-stolen-is-waited-for", LEASE, "        if self._was_ours(lease_state_of(lease)):\n", "        if False:\n",
+    Bug("k-stolen-is-waited-for", LEASE, "        if self._was_ours(self.found):\n", "        if False:\n",
         L + "test_run_that_lost_its_lease_does_not_reacquire_it_after_the_new_holder_ends"),
     Bug("k-made-anew", LEASE, "if lease is None and first_pod:", "if lease is None:", L + "test_restarted_pod_does_not_recreate_the_runs_lease_after_it_was_deleted"),
     Bug("k-outcome-once", TENURE, "            if self._clock.now() >= until:\n", "            if True:\n", A + "test_writing_the_runs_result_to_the_lease_is_retried_until_it_succeeds"),

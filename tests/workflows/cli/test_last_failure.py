@@ -4,8 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from guards.core.history import Ended
+from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
+from guards.output.event_log import encode
+from guards.shared.remedies import Remedy, safe
 from guards.simulator import faults, wire_machines
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import apply
@@ -100,6 +104,29 @@ def test_every_kind_of_failure_is_cited_until_a_spec_changes(
     assert any(cause in each["what"] for each in lab.document("plan")["insights"])
     lab.person.change(FIRST, config="3")
     assert cause not in lab.cli("explain").stdout
+
+
+def test_explain_shows_the_stored_remedies_for_machines_only_until_one_changes(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    causes = (
+        Finding("R-ladder", "storage-1 is stuck", remedies=(Remedy("delete it", "kubectl delete machine storage-1"),)),
+        Finding("hook", "a hook failed", remedies=(safe("read its log", "argo logs of-the-hook"),)),
+    )
+    result = Result.failed(Exit.REFUSED, *causes)
+    events = f"[{encode(Ended(lab.person.now(), result.exit, result.reason, causes=causes))}]"
+    ended = {"finishedAt": f"{lab.person.now():%Y-%m-%dT%H:%M:%SZ}"}
+    steps = (node(step, "Failed", "main: Error (exit code 3)", events=events) | ended for step in ("workers", "report"))
+    put(lab.person, run("Failed", *steps))
+    lab.person.advance(5)
+
+    def own() -> list[tuple[str, str]]:
+        remedies = lab.document("explain")["remedies"]
+        return [(each["command"], each["loss"]) for each in remedies if each["text"] in ("delete it", "read its log")]
+
+    assert own() == [("argo logs of-the-hook", "nothing"), ("kubectl delete machine storage-1", "data")]
+    faults.not_ready(lab.person, f"{FIRST}-2")
+    lab.person.advance(5)
+    assert own() == [("argo logs of-the-hook", "nothing")]
 
 
 def test_failure_is_cited_from_the_lease_after_argo_has_deleted_the_workflow(lab: Enforced, tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from guards.core.rollout.rules.strategy import in_parallel
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.kube.capi.rows import rollout_after_path
 from guards.kube.capi.templates import ROLLS
+from guards.shared import sentences
 from guards.shared.naming import permit_name
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, finding
@@ -36,7 +37,8 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for found in changed.values():
         names = list(dict.fromkeys(item.name for item, _ in found))
         if len(names) > 1:
-            text = in_parallel(names, f"change since {since}", 1).advised
+            together = in_parallel(names, f"change since {since}", 1)
+            text = sentences.with_fix(together.text, together.remedies)
             if len({place for _, place in found}) < len(names):
                 text = f"{text}; to do so, give each pool a class of its own in the ClusterClass first"
             for item, place in found:

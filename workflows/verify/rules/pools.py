@@ -13,6 +13,7 @@ from guards.kube.capi.rows import deployment_strategy_path, strategy
 from guards.kube.errors import Malformed
 from guards.kube.fields import replicas
 from guards.parameters import Scope
+from guards.shared import sentences
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level, finding, warning
 from workflows.verify.objects import AUTOSCALER, Object
@@ -67,7 +68,7 @@ def _pool(item: Object) -> Iterator[Finding]:
     for found in (*strategy_of(pool), *(size_of(pool, allow_two=False) if not workers else ())):
         where = (*root, *found.field) if found.field else _replicas_path(item)
         report, when = (warning, " before you scale it up from 0") if item.is_empty else (finding, "")
-        yield report(found.rule, item, item.place(*where), found.advised + when)
+        yield report(found.rule, item, item.place(*where), sentences.with_fix(found.text, found.remedies) + when)
 
 
 def written(item: Object) -> Pool:

@@ -1,7 +1,7 @@
 """Find the references between Cluster API objects, and check that their targets exist."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from guards.core.wording import few
 from guards.kube.access import BOOTSTRAP, CLUSTER, CONTROL_PLANE
@@ -115,7 +115,7 @@ def references(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
         for reference in () if applier in opaque else references_of(item):
             if not tree.meant(applier, reference.name, reference.means):
-                yield _dangling(tree, reference)
+                yield replace(_dangling(tree, reference), missing=reference.kind)
 
 
 def _dangling(tree: Tree, reference: Reference) -> Finding:

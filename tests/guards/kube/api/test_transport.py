@@ -110,10 +110,10 @@ def handshake() -> ssl.SSLError:
     ids=str,
 )
 def test_connection_error_is_described_by_innermost_cause(error: BaseException, said: str) -> None:
-    assert _cause(error) == said
+    assert ": ".join(_cause(error)) == said
     raised_from, raised_meanwhile = ProtocolError("Connection broken"), ProtocolError("Connection broken")
     raised_from.__cause__, raised_meanwhile.__context__ = error, error
-    assert _cause(raised_from) == _cause(raised_meanwhile) == said
+    assert _cause(raised_from) == _cause(raised_meanwhile) == _cause(error)
 
 
 def test_a_name_lookup_is_abandoned_at_the_deadline(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
