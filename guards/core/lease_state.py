@@ -176,7 +176,8 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     The data is how long each pool's replacements took, and the pools whose soak time or health checks an older release
     left unfinished. If a pool has no measured durations, the typical duration from watch mode is used. A check that has
     failed since a hook of the last run still names that hook, whose effect outlasts the run. A new run also
-    inherits what is known about the API server's clock, and how long machines were seen down.
+    inherits what is known about the API server's clock, how long machines were seen down, and which of them may
+    hold a last copy.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -185,6 +186,8 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     times = {**paces, **measured, **memory.replacement_times}
     if ledger.progress and memory.looked_at is None:
         memory = replace(memory, clock=ledger.progress.clock, downtimes=ledger.progress.downtimes)
+    if ledger.progress:
+        memory = replace(memory, last_copies=memory.last_copies | ledger.progress.last_copies)
     return replace(memory, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed)
 
 

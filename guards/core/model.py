@@ -109,6 +109,8 @@ class MachineFacts:
     """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
     never_available: bool = False
     """Whether the Available condition has been False ever since Cluster API first set it."""
+    node_never_ready: bool = False
+    """Whether the Machine has no Node, or one that has not been Ready since Cluster API found it."""
     was_paused: bool = False
     """Whether the Machine or its Cluster is paused now or was paused earlier.
 

@@ -187,6 +187,8 @@ def observe(world: State, machine: MachineRecord) -> None:
     seen = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
     if (fresh, seen, machine.generation) == (machine.conditions, machine.node_seen, machine.observed):
         return
+    if seen and not machine.node_seen:
+        machine.node_seen_at = world.wall()
     machine.conditions, machine.node_seen, machine.observed = fresh, seen, machine.generation
     if fresh["Available"].reason == MIN_READY:
         world.engine.after(machine.pool.min_ready + 1, lambda: observe(world, machine))

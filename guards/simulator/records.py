@@ -198,6 +198,7 @@ class MachineRecord(Record):
     node: Node | None = None
     node_seen: str = ""
     """The Node name in status.nodeRef. Empty until Cluster API has seen the Node."""
+    node_seen_at: datetime | None = None
     booted: bool = False
     """True once the Talos boot sequence has finished and, on the control plane, the etcd member has joined."""
     deleting: str = ""

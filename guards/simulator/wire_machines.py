@@ -55,6 +55,8 @@ def _machine_status(record: MachineRecord, capi: str) -> Object:
         return {}
     new = conditions(record.conditions, record.observed)
     status: Object = {"observedGeneration": record.observed, "phase": _phase(record)}
+    if status["phase"] == "Running" and record.node_seen_at:
+        status["lastUpdated"] = instant(record.node_seen_at)
     if capi == "v1beta2":
         status["initialization"] = {
             "bootstrapDataSecretCreated": record.bootstrap_ready,

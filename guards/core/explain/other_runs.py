@@ -7,7 +7,6 @@ from itertools import islice
 from guards.core.gate import commands
 from guards.core.gate.conditions.repairs import why_named
 from guards.core.gate.machines.accounting import holds_scale_down, unavailable
-from guards.core.gate.machines.damage import damage
 from guards.core.gate.machines.health import DOWN_AFTER, is_down, never_had_a_node
 from guards.core.gate.machines.order import living, pools_in_order
 from guards.core.gate.machines.removals import is_empty
@@ -58,9 +57,6 @@ class Attempt:
 def repair_runs(poll: Poll) -> Iterator[Remedy]:
     """Yield the repair runs that would get a permit, each with the steps that it needs first."""
     base = next_run(poll, repair=True, repair_after=DOWN_AFTER)
-    if found := poll.memory.damage:  # this run knows of machines that have been wiped since it began
-        now = damage(base)
-        base = replace(base, memory=replace(base.memory, damage=replace(now, several=now.several or found.several)))
     attempts = (
         each for pool in pools_in_order(base) for each in _attempts(base, pool, poll.parameters.repair_machines)
     )

@@ -54,7 +54,7 @@ pause.
 """
 
 AT_ONCE = timedelta(seconds=10)
-"""A time after its creation in which no machine can boot, become Ready and fail again."""
+"""A time in which no Node can become Ready, receive data and fail again."""
 
 LONGEST_DELETION = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
@@ -153,6 +153,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         has_host=bool(text(item, "spec", "providerID") or items(item, "status", "addresses"))
         or flag(item, "status", *provisioned),
         never_available=_was_never_available(item, where),
+        node_never_ready=not node or (update.changed_at is None and _was_never_ready(item, node_ready)),
         was_paused=_was_paused(item, where),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         goes_first=annotation(item, DELETE_MACHINE) is not None,
@@ -275,6 +276,14 @@ def _was_never_available(item: Object, where: tuple[str, ...]) -> bool:
     available = condition(item, where, "Available")
     since = available.since if available.status is Ready.FALSE else None
     return since is not None and abs(since - created(item)) <= AT_ONCE  # a restored status is older than its object
+
+
+def _was_never_ready(item: Object, node: Condition) -> bool:
+    """A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed."""
+    found_at = instant(item, "status", "lastUpdated") if text(item, "status", "phase") == "Running" else None
+    if node.status is Ready.TRUE or node.since is None:
+        return False
+    return any(abs(node.since - at) <= AT_ONCE for at in (created(item), found_at) if at)
 
 
 def _was_paused(item: Object, where: tuple[str, ...]) -> bool:

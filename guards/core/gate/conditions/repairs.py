@@ -6,9 +6,10 @@ workers, then the workers that may hold data.
 
 from collections.abc import Iterator
 
+from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queue
 from guards.core.gate.machines.accounting import members
-from guards.core.gate.machines.damage import candidates, damage, down_with_data, in_flight
+from guards.core.gate.machines.damage import candidates, damage, down_with_data, in_flight, last_copies
 from guards.core.gate.machines.emptiness import never_booted
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
@@ -18,6 +19,7 @@ from guards.core.poll import Poll, is_available, may_be_starting
 from guards.core.verdict import Finding
 from guards.core.wording import are, few, names
 from guards.parameters import Scope
+from guards.shared.remedies import Risk, inspection, new_run
 from guards.shared.storage import Disks, parse_storage
 
 
@@ -34,10 +36,30 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
         yield from _others_go_first(poll)
 
 
+def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Keep an ordinary run from removing a machine that a repair run would remove only by name."""
+    suspects = poll.memory.last_copies
+    for machine in (m for m in could_go(poll, pool, removal) if m.uid in suspects and not is_available(m)):
+        repair = commands.cli(poll, "submit", f"--repair --machine {machine.name}")
+        remedies = (
+            inspection(f"repair {machine.name}", commands.describe_machines(poll, machine)),
+            new_run(
+                repair,
+                text=f"if the data of {machine.name} exists elsewhere, start a repair run to replace {machine.name}",
+                loss=Risk.DATA,
+            ),
+        )
+        yield Finding("repair", _last_copy(machine), remedies=remedies)
+
+
+def _last_copy(machine: Machine) -> str:
+    return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
+
+
 def _one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     moving = in_flight(poll)
     if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
-        moving = [m for m in moving if m.scope is pool.scope or m.uid not in damage(poll).machines]
+        moving = [m for m in moving if m.scope is pool.scope or m.uid not in damage(poll)]
     if moving:
         yield Finding("order", f"waiting for {names(moving)}")
     if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
@@ -112,8 +134,8 @@ def why_named(poll: Poll, pool: Pool, machine: Machine) -> str:
         return _doubt(poll, pool, machine)
     if len(down := down_with_data(poll)) > 1:
         return f"{are(down)} down together, so one of them may hold the last copy of some data"
-    if damage(poll).several:
-        return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
+    if machine.uid in last_copies(poll):
+        return _last_copy(machine)
     return ""
 
 

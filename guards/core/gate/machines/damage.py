@@ -8,31 +8,44 @@ from guards.core.gate.machines.roster import is_back, is_departing
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, others
-from guards.core.run_state import Damage, RunState
+from guards.core.run_state import RunState
 from guards.parameters import Scope
 
 
 def note_damage(poll: Poll) -> RunState:
     """Record the unavailable machines at a repair run's first poll. One that recovers is forgotten."""
+    memory = poll.memory
+    if not (poll.parameters.repair or memory.last_copies or memory.damage is not None):
+        return memory
+    down = _not_back(poll)
+    found = damage(poll) & down if poll.parameters.repair else None
+    return replace(memory, damage=found, last_copies=last_copies(poll) & down)
+
+
+def damage(poll: Poll) -> frozenset[str]:
+    """Return the UIDs of the machines that the repair run found down, or that one would find if it began now."""
+    return poll.once(_not_back) if poll.memory.damage is None else poll.memory.damage
+
+
+def _not_back(poll: Poll) -> frozenset[str]:
+    """A machine that has only just become Ready again stays in the sets that it is in."""
+    suspects = poll.memory.last_copies.union(poll.memory.damage or (), (m.uid for m in others(poll.snapshot)))
+    return frozenset(m.uid for m in poll.snapshot.machines if m.uid in suspects and not is_back(m, poll))
+
+
+def last_copies(poll: Poll) -> frozenset[str]:
+    """Return the UIDs of the machines that have been down while another machine was down or wiped."""
     if not poll.parameters.repair:
-        return poll.memory if poll.memory.damage is None else replace(poll.memory, damage=None)
-    found = damage(poll)
-    left = frozenset(m.uid for m in poll.snapshot.machines if m.uid in found.machines and not is_back(m, poll))
-    return replace(poll.memory, damage=replace(found, machines=left))
+        return poll.memory.last_copies
+    down = [m for m in down_with_data(poll) if m.uid in damage(poll)]
+    return poll.memory.last_copies.union(m.uid for m in down if len(down) > 1 or _missed_a_wipe(poll, m))
 
 
-def damage(poll: Poll) -> Damage:
-    """Return what the repair run found, or what one would find if it began now."""
-    return poll.memory.damage or poll.once(_found_now)
-
-
-def _found_now(poll: Poll) -> Damage:
-    down = {machine.name for machine in down_with_data(poll)}
-    # The copies of a wiped machine are missing too, until its successor has been up to rebuild them.
-    records = (each for each in tracked(poll).replacements if each.departed_at and each.available_at is None)
-    wiped = [each for each in records if down.isdisjoint((each.departed, each.successor))]
-    found = frozenset(m.uid for m in others(poll.snapshot) if not is_back(m, poll))
-    return Damage(found, several=len(down) + len(wiped) > 1)
+def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:
+    """Return whether another machine was wiped, and its copies could not be rebuilt from those on this one."""
+    since = machine.ready_since or machine.created_at
+    records = (r for r in tracked(poll).replacements if r.departed_at and machine.name not in (r.departed, r.successor))
+    return any(each.available_at is None or each.available_at >= since for each in records)
 
 
 def down_with_data(poll: Poll) -> list[Machine]:
@@ -43,7 +56,7 @@ def down_with_data(poll: Poll) -> list[Machine]:
 def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that this removal takes, or would take if they were annotated."""
     down = (m for m in poll.snapshot.machines_in(pool) if not (is_available(m) or is_departing(m)))
-    found = [m for m in down if m.uid in damage(poll).machines or is_empty(poll, m)]
+    found = [m for m in down if m.uid in damage(poll) or is_empty(poll, m)]
     if pool.scope is Scope.WORKERS:  # an annotation can also make the controller turn to another old MachineSet
         found = [m for m in found if m.machine_set == removal.permit.uid or (m.outdated and not removal.is_repair)]
     return list(by_priority(poll.snapshot, pool, found))
@@ -51,7 +64,7 @@ def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
 
 def in_flight(poll: Poll) -> list[Machine]:
     """Return the machines that are leaving or starting, or that have become unavailable during the repair run."""
-    snapshot, found = poll.snapshot, damage(poll).machines
+    snapshot, found = poll.snapshot, damage(poll)
     shrinking = {
         m.uid for p in snapshot.pools if len(machines := snapshot.machines_in(p)) > p.replicas for m in machines
     }

@@ -3,26 +3,30 @@
 Only a repair run relies on this. An ordinary run knows it only of the successors that `tracking` follows.
 """
 
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import TOGETHER
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_ready
 from guards.parameters import Scope
 
 
 def never_booted(poll: Poll) -> frozenset[str]:
-    """Return the names of the workers that Cluster API has never seen Ready. Empty unless this is a repair run."""
+    """Return the names of the workers whose Node has never been Ready. Empty unless this is a repair run."""
     return poll.once(_never_booted) if poll.parameters.repair else frozenset()
 
 
 def _never_booted(poll: Poll) -> frozenset[str]:
-    workers = ((pool, m) for pool in poll.snapshot.pools_of(Scope.WORKERS) for m in poll.snapshot.machines_in(pool))
-    return frozenset(m.name for pool, m in workers if _never_served(pool, m) and _was_observed(poll, m))
+    stored = gate_of(poll.snapshot).records
+    served = {each.successor for each in stored.replacements if each.was_ready}
+    listed = {entry.partition("@")[0] for roster in stored.roster.values() for entry in roster}
 
+    def never_served(machine: Machine) -> bool:
+        # A deletion overwrites what the conditions show of the Node. The run has then left it off the roster already.
+        node_never_ran = machine.name not in listed if machine.deleting_since else machine.node_never_ready
+        return machine.never_available and node_never_ran and machine.name not in served
 
-def _never_served(pool: Pool, machine: Machine) -> bool:
-    # A readiness gate or minReadySeconds keeps a Machine unavailable while its Node runs workloads.
-    may_have_run = machine.node_ready is Ready.TRUE or (pool.gated and bool(machine.node))
-    return machine.never_available and not may_have_run
+    workers = poll.snapshot.machines_of(Scope.WORKERS)
+    return frozenset(m.name for m in workers if never_served(m) and _was_observed(poll, m))
 
 
 def _was_observed(poll: Poll, machine: Machine) -> bool:

@@ -37,7 +37,7 @@ def outages(poll: Poll) -> Iterator[Finding]:
         yield Finding("quorum", with_causes(text, members.not_ready), gist=text)
     failed = [m for m in living(others(poll.snapshot)) if _has_failed(poll, m)]
     removed = [m for m in unpermitted(poll.snapshot) if not is_empty(poll, m)]
-    if new := [m for m in (*failed, *removed) if m.uid not in damage(poll).machines]:
+    if new := [m for m in (*failed, *removed) if m.uid not in damage(poll)]:
         text = f"{names(new)} became unavailable during the repair run"
         yield Finding("repair", with_causes(text, new), gist=text)
 
@@ -111,7 +111,7 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
 
 def what_comes_next(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
-    down = [m for m in living(others(poll.snapshot)) if m.uid in damage(poll).machines]
+    down = [m for m in living(others(poll.snapshot)) if m.uid in damage(poll)]
     state = f"{are(down)} still down, and no removal is pending" if down else "nothing is left to repair"
     ordinary = next_run(poll)
     ways: tuple[Remedy, ...] = remedies(poll) if down else ()

@@ -66,7 +66,9 @@ def dying(version: str) -> dict[str, Any]:
 
 @BOTH
 def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> None:
-    assert assemble(rows(version, dying(version)), NOW).machines == (
+    (parsed,) = assemble(rows(version, dying(version)), NOW).machines
+    assert (parsed.teardown.reason, parsed.teardown.infrastructure.name) == ("DrainingNode", "w-1-metal")
+    assert (parsed,) == (
         Machine(
             name="w-1",
             uid="uid-w-1",
@@ -94,6 +96,8 @@ def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> N
             hostnames=("w-1",),
             kubelet_silent=True,
             never_available=True,
+            node_never_ready=True,
+            teardown=parsed.teardown,
             node_ready_since=CREATED,
             remediation_blocked_by=(
                 "it carries the annotation cluster.x-k8s.io/delete-machine",
