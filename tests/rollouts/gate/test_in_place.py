@@ -87,6 +87,7 @@ def test_run_polls_again_exactly_90_seconds_after_an_in_place_update() -> None:
 
 
 @pytest.mark.parametrize(("ended", "free"), [(-60, False), (-90, True)])
+@pytest.mark.usefixtures("watched_failures")
 def test_machine_rebooting_after_an_in_place_update_counts_as_broken_only_after_ninety_seconds(
     ended: int, free: bool
 ) -> None:
@@ -119,6 +120,7 @@ def test_machine_updated_in_place_gets_a_new_permit_when_a_later_commit_makes_it
 @pytest.mark.parametrize(
     ("moves", "new_set", "free"), [(False, True, True), (True, True, False), (False, False, False)]
 )
+@pytest.mark.usefixtures("watched_failures")
 def test_worker_without_a_node_gets_no_permit_if_its_pool_is_updated_in_place(
     moves: bool, new_set: bool, free: bool
 ) -> None:

@@ -144,6 +144,7 @@ def test_broken_machine_gets_the_first_permit_only_if_all_other_etcd_members_are
     assert permitted(lab.poll()) == []
 
 
+@pytest.mark.usefixtures("watched_failures")
 def test_new_machine_that_never_joined_may_be_removed_only_if_it_has_the_delete_machine_annotation(
     lab: Kubeadm,
 ) -> None:
