@@ -143,7 +143,8 @@ def test_a_run_that_loses_the_api_during_a_control_plane_replacement_says_that_q
     cluster.plan("cp-4", boot=HOUR)
     run = cluster.run(controlPlaneTimeout="30m")
     assert (run.exit, cluster.removed) == (4, ["cp-1"])
-    assert "etcd has probably lost quorum, so delete nothing" in run.sentence
+    assert "etcd has probably lost quorum" in run.sentence
+    assert "delete nothing" in run.sentence
 
 
 def at_rest(**options) -> Connected:

@@ -5,7 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.verdict import Finding, Wait
+from guards.kube.access import LEASE
+from guards.kube.lease.annotations import lease_state_of
+from guards.shared.naming import lease_name
 from tests.support.gate.polls import make_poll
 from tests.support.hooks.argo import BEFORE
 from tests.support.plan.live import Live
@@ -36,7 +38,9 @@ def test_a_run_replaces_the_machines_before_the_held_one_and_the_printed_way_out
     run = lab.run(3600, **ON)
     assert (run.exit, lab.removed) == (None, [*CP, "w-1"])
     (page,) = lab.urgent
-    (waiver,) = set(re.findall(r"add (\S+) to preconditions.waive, export and sync, then: \S+ stop", page.text))
+    (waiver,) = set(
+        re.findall(r"add (\S+) to preconditions.waive, export and sync; then stop the run: \S+ stop", page.text)
+    )
     lab.stop_run()
     lab.run(waive=waiver, **ON).succeeded()
     assert lab.removed == CP + W
@@ -48,12 +52,10 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     lab.run(600, scope="workers", **ON)
     (page,) = lab.urgent
     assert re.search(r"submit .*--scope workers", page.text)
-    wait = Wait("local-volume", page.text, urgent=True)
-    poll = make_poll()
-    poll = replace(poll, memory=replace(poll.memory, waits=(wait,)))
-    first, *others = wait_insight(poll, Finding(wait.rule, wait.text, wait.pool)).steps
-    assert not first.last_resort
-    assert [each.last_resort for each in others if "preconditions.waive" in each.text] == [True]
+    (wait,) = lease_state_of(lab.get(LEASE, "default", lease_name("homelab"))).progress.waits
+    first, *others = wait_insight(make_poll(memory={"waits": (wait,)}), wait.finding).remedies
+    assert not first.is_last_resort
+    assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]
 
 
 def test_no_hook_prepares_a_held_machine_and_the_run_continues_once_the_claim_is_gone(monkeypatch):

@@ -223,7 +223,7 @@ def test_run_suggests_raising_replicas_if_an_extra_machine_remains_after_max_sur
     lab.change("w", max_surge=0, max_unavailable=1)
     lab.advance(30)
     lab.check()
-    assert "Set replicas to 4" in lab.run(900).sentence
+    assert "set replicas of MachineDeployment w to 4" in lab.run(900).sentence
 
 
 @pytest.mark.parametrize("pool", ["w", "cp"])

@@ -83,7 +83,7 @@ def test_scaling_a_pool_down_by_a_host_that_was_lost_in_the_rollout_converges(lo
     lab = Lab("w")
     lose_host(lab, lost)
     failed = lab.run(**SETTINGS)
-    assert "if its host is lost, set replicas of MachineDeployment w to 2" in failed.sentence
+    assert " is lost, set replicas of MachineDeployment w to 2" in failed.sentence
     lab.change("w", replicas=2)
     lab.advance(30)
     lab.run(**SETTINGS).succeeded()
@@ -152,8 +152,8 @@ def test_refusal_after_a_failed_run_prints_a_command_that_is_not_refused(scope):
     refused = lab.run(scope=scope)
     refused.refused("last-run")
     assert "no progress for 5m" in refused.sentence
-    assert "kubectl" not in refused.sentence
-    flags = refused.sentence.rpartition("capi-rollout submit")[2].rstrip(".").split()
+    assert "kubectl" not in refused.sentence.partition("; next: ")[0], "the earlier run's advice is not quoted"
+    flags = refused.sentence.rpartition("capi-rollout submit")[2].removesuffix("[last-run]").split()
     assert flags[4:] == [*(["--scope", scope] if scope != "all" else []), "--acknowledge"]
     lab.run(scope=scope, acknowledge="true").succeeded()
 

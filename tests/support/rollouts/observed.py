@@ -16,7 +16,8 @@ class Observed(Cluster):
         self.receiver = SimpleNamespace(send=self._receive)
 
     def _receive(self, message) -> None:
-        seen = {"event": message.event, "urgent": message.urgent, "text": " ".join((message.text, *message.commands))}
+        brake = (each for each in message.commands if each not in message.text)
+        seen = {"event": message.event, "urgent": message.urgent, "text": " ".join((message.text, *brake))}
         self.messages.append(SimpleNamespace(at=self.seconds, **seen))
 
     @property
