@@ -128,8 +128,9 @@ spec:
     expression: "request.kind.kind + '/' + oldObject.metadata.name"
   - name: updates
     expression: |-
-      // When the Machine last began or ended an in-place update.
-      oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))
+      // When the Machine last began or ended an in-place update. At v1beta1 the conditions are below status.v1beta2.
+      oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
+        .filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))
   - name: permits
     expression: |-
       // Valid permits for this object, and its own override, which alone may lack a UID.

@@ -133,6 +133,8 @@ class Case:
     on: Installation = field(default_factory=Installation)
     says: str = "held by capi-rollout"
     """A part of the message, if the write is rejected."""
+    versions: tuple[str, ...] = ("v1beta1", "v1beta2")
+    """The versions of Cluster API at which the write is sent to a real API server."""
 
     @property
     def is_simulated(self) -> bool:

@@ -334,7 +334,7 @@ _add(
     REJECTED,
     {
         "no permit": Case(FULL, SHRINK),
-        "no count": Case(SET, SHRINK),
+        "no count": Case(SET, SHRINK, versions=("v1beta2",)),  # v1beta1 shows a missing count as 0
         "below the floor": Case(FULL, SHRINK, permit("MachineSet", floor=3)),
     },
     "strict: ",

@@ -20,7 +20,6 @@ from tests.system.cluster.admission import Answer, Gate, gated, owned_by, path_o
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import Management
 
-VERSIONS = "v1beta1", "v1beta2"
 ACCOUNTS = {
     "kubeadm": "capi-kubeadm-control-plane-system:capi-kubeadm-control-plane-manager",
     **dict.fromkeys(("talos", COMMUNITY), "cacppt-system:default"),
@@ -38,17 +37,17 @@ def installed(management: Management, on: Installation) -> Iterator[Gate]:
         yield gate
 
 
-def play(gate: Gate, case: Case, versions: tuple[str, ...] = VERSIONS) -> list[Answer]:
+def play(gate: Gate, case: Case) -> list[Answer]:
     """Return the answer to the case's write at each version of Cluster API."""
     uid = "none" if isinstance(case.write, Create) else _existing(gate, case.subject)["metadata"]["uid"]
     gate.set_status({})  # the policy would reject some changes from the previous case's status
     gate.set_status(with_uid(case.status, uid))
     if case.on.has_permit:
-        return [_send(gate, case, uid, version) for version in versions]
+        return [_send(gate, case, uid, version) for version in case.versions]
     gate.must("DELETE", path_of(gate.permits[0]))
     try:
         until(lambda: gate.attempt("machines/a", TOUCH.body), "no params found")
-        return [_send(gate, case, uid, version) for version in versions]
+        return [_send(gate, case, uid, version) for version in case.versions]
     finally:
         gate.apply(gate.permits[0])
         until(gate.probe, "gate is live")

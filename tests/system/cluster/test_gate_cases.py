@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import cache
 
 import pytest
@@ -71,9 +72,9 @@ def gates(management: Management) -> Iterator[Gates]:
 @pytest.mark.parametrize("name", REJECTED)
 def test_policy_rejects(gates: Gates, name: str) -> None:
     case = REJECTED[name]
-    for answer in play(gates(case.on), case):
+    for version, answer in zip(case.versions, play(gates(case.on), case), strict=True):
         code = 403 if "held" in case.says or "permit has expired" in case.says else 422
-        assert (answer.code, case.says in answer.message) == (code, True), answer.message
+        assert (answer.code, case.says in answer.message) == (code, True), f"{version}: {answer.message}"
 
 
 @pytest.mark.parametrize("name", ADMITTED)
@@ -104,7 +105,7 @@ def test_every_cel_clause_of_the_admission_policy_is_needed_to_admit_or_deny_som
     gate.apply(json.loads(text.replace(clause, replacement).replace("'capi-rollout gate", "'mutant capi-rollout gate")))
     try:
         until(gate.probe, "mutant")
-        (answer,) = play(gate, CASES[case_name], (version or "v1beta2",))
+        (answer,) = play(gate, replace(CASES[case_name], versions=(version or "v1beta2",)))
         assert (answer.code < 300) is (case_name in REJECTED)
     finally:
         gate.apply(gate.policy)

@@ -99,8 +99,9 @@ variables.overrides.filter(key, {_in_time("variables.overrides[key]")})""",
 || variables.pools.exists(pool, pool in variables.opened)""",
     "target": "request.kind.kind + '/' + oldObject.metadata.name",
     "updates": """\
-// When the Machine last began or ended an in-place update.
-oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))""",
+// When the Machine last began or ended an in-place update. At v1beta1 the conditions are below status.v1beta2.
+oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
+  .filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))""",
     "permits": f"""\
 // Valid permits for this object, and its own override, which alone may lack a UID.
 // A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
