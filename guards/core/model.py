@@ -29,6 +29,8 @@ class Teardown:
 
     reason: str = ""
     """The reason of the Deleting condition, such as "DrainingNode". Empty until Cluster API has begun."""
+    since: datetime | None = None
+    """The latest start of a stage that Cluster API has recorded. It records none for the infrastructure and after."""
     hooks: tuple[str, ...] = ()
     """The annotations that hold the deletion at this stage."""
     infrastructure: Reference = _UNSET

@@ -36,6 +36,8 @@ def stuck_deletions(poll: Poll) -> Iterator[Finding]:
         teardown = machine.teardown or Teardown()
         stage = _paused if machine.paused or poll.snapshot.cluster.paused else _STAGES.get(teardown.reason, _unknown)
         what, remedies = stage(poll, machine, teardown)
+        if teardown.since and age(teardown.since, poll) < _limit(poll, machine) / 2:  # an earlier stage took the time
+            remedies = [each for each in remedies if each.loss is Risk.NOTHING]
         gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {what}"
         text = gist + (f" ({machine.deletion})" if machine.deletion else "")
         found = Finding("stuck-deletion", text, f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)

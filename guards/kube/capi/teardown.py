@@ -5,7 +5,7 @@ import re
 from guards.core.model import Teardown
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.references import reference
-from guards.kube.fields import string_map, text
+from guards.kube.fields import instant, string_map, text
 from guards.kube.ports import Object
 from guards.shared.values import Ready
 
@@ -14,6 +14,7 @@ _HOOKS = {
     "WaitingForPreTerminateHook": "pre-terminate.delete.hook.machine.cluster.x-k8s.io",
 }
 """The prefix of the annotations that hold a deletion, by the reason of the Deleting condition."""
+_STAGES = ("waitForPreDrainHook", "nodeDrain", "waitForNodeVolumeDetach", "waitForPreTerminateHook")
 _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*)*")
 """A providerID that consists of object names. It is free text, and no other may end up in a printed command."""
 
@@ -22,8 +23,10 @@ def read_teardown(item: Object, deleting: Condition) -> Teardown:
     """Return the state of the deletion of the Machine `item`, whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
     prefix, provider_id = _HOOKS.get(reason), text(item, "spec", "providerID")
+    starts = (instant(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
     return Teardown(
         reason=reason,
+        since=max(filter(None, starts), default=None),
         hooks=tuple(sorted(key for key in string_map(item, "annotations") if prefix and key.startswith(prefix))),
         infrastructure=reference(item, "spec", "infrastructureRef"),
         bootstrap=reference(item, "spec", "bootstrap", "configRef"),

@@ -37,6 +37,9 @@ def deleting(
         },
         "status": {"conditions": [{"type": "Deleting", "status": "True", "reason": reason}] if reason else []},
     }
+    if drained := options.pop("drained", None):
+        starts = {"nodeDrainStartTime": after(-seconds), "waitForNodeVolumeDetachStartTime": after(-drained)}
+        item["status"]["deletion"] = {key: f"{at:%FT%TZ}" for key, at in starts.items()}
     facts = {
         "deleting_since": after(-seconds),
         "teardown": read_teardown(item, condition(item, NEW["v1beta2"], "Deleting")),
@@ -152,3 +155,8 @@ def test_host_of_the_last_control_plane_machine_is_not_given_up():
 def test_deletion_that_is_only_paused_is_not_forced(reason):
     poll = deleting("w-1", reason, cluster={"paused": True})
     assert (forcing(poll), "paused" in finding(poll).text) == ([], True)
+
+
+@pytest.mark.parametrize(("drained", "offered"), [(899, False), (900, True)])
+def test_wipe_that_has_only_just_begun_after_a_long_drain_is_not_forced(drained, offered):
+    assert bool(forcing(deleting("w-1", INFRASTRUCTURE, seconds=7200, drained=drained))) is offered
