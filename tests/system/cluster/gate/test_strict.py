@@ -65,8 +65,12 @@ def test_scale_downs_of_a_topology_do_not_add_up(new_lab: NewLab, settings: Obje
     assert (first.authority, second.authority, second.at - first.at >= SOAK) == ("permit", "permit", True)
 
 
-def test_pruned_cluster_stays_until_the_printed_command_is_run(new_lab: NewLab, settings: Object) -> None:
+def test_pruned_cluster_and_namespace_stay_until_the_printed_commands_are_run(
+    new_lab: NewLab, settings: Object
+) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=settings | STRICT)
+    namespace = "delete", "namespace", lab.namespace, "--wait=false"
+    assert f"delete clusters.cluster.x-k8s.io {CLUSTER}" in rejection(lab, *namespace)
     prune = "delete", "cluster", CLUSTER, "--wait=false"
     message = rejection(lab, *prune)
     lab.assert_held(5)
@@ -74,3 +78,4 @@ def test_pruned_cluster_stays_until_the_printed_command_is_run(new_lab: NewLab, 
     lab.execute(message.partition("To allow it: ")[2])
     accept(lab, *prune)
     wait_for("the Cluster and its pools to be deleted", lambda: not left(lab), 150, 2)
+    accept(lab, *namespace, "--dry-run=server")
