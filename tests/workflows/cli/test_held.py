@@ -163,19 +163,15 @@ def test_explain_suggests_inspecting_the_unavailable_machines_right_after_a_budg
 
 
 @pytest.mark.thorough
-def test_cli_suggests_the_gate_open_command_instead_of_a_new_run_if_too_many_machines_are_down(
-    lab: Enforced,
-) -> None:
+def test_cli_offers_a_repair_run_and_no_override_if_too_many_machines_are_down(lab: Enforced) -> None:
     lab.commit(FIRST)
-    healthy, *down = lab.outdated(FIRST)
+    _, *down = lab.outdated(FIRST)
     for name in down:
         faults.not_ready(lab.person, name)
     lab.person.advance(900)
-    (command,) = insights(lab)["override"]["commands"]
-    assert all(command in text and SUBMIT not in text for text in screens(lab))
-    assert lab.cli(*command.split()[1:]).exit_code == 0
-    lab.person.advance(3 * 3600)
-    assert lab.outdated(FIRST) == [down[1], healthy], "the controller removes one replica per write"
+    assert any(" explain " in command for command in insights(lab)["G2"]["commands"])
+    assert f"--repair --machine {down[0]} --machine {down[1]}" in lab.cli("explain").stdout
+    assert not any("gate open" in text for text in screens(lab))
 
 
 @pytest.mark.thorough
