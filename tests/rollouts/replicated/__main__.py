@@ -16,7 +16,13 @@ from tests.rollouts.replicated.repository import flaw_of
 from tests.rollouts.replicated.scenario import Scenario, draw
 from tests.rollouts.replicated.trace import clock, timeline
 
-REMEDY = re.compile(r"capi-rollout (gate )?\w+|argo resume|nudge|delete-machine|delete machine|patch|^repair (?=\S+$)")
+REMEDIES = {
+    "scale a pool down": r"et replicas of",
+    "submit --repair --machine": r"submit .*--machine", "submit --repair": r"submit .*--repair",
+    "remove a finalizer": r"finalizers", "close a replacement": r"patch rolloutpermit",
+    "repair a machine": r"^repair \S+$",
+}  # fmt: skip
+COMMAND = re.compile(r"capi-rollout (gate )?\w+|argo resume|nudge|delete-machine|delete machine")
 Outcome = tuple[str, dict[str, set[str]], float]
 """A seed's line if it fails, the names under which it is counted by the title of their table, and its CPU seconds."""
 
@@ -42,11 +48,16 @@ def outcome(scenario: Scenario) -> Outcome:
     counts = {
         "option": set(scenario.options()),
         "disturbance": set(world.disturber.injected) | flaws,
-        "remedy": {match[0] if (match := REMEDY.search(name)) else name for name in world.operator.remedies},
+        "remedy": set(map(_kind_of, world.operator.remedies)),
         "excuse": {f"{finding.kind}: {finding.excuse}" for finding in findings if finding.excuse},
         "violation": set(kinds),
     }
     return line, counts, time.process_time() - began
+
+
+def _kind_of(remedy: str) -> str:
+    named = (name for name, pattern in REMEDIES.items() if re.search(pattern, remedy))
+    return next(named, match[0] if (match := COMMAND.search(remedy)) else remedy)
 
 
 def summarize(outcomes: Iterable[Outcome]) -> bool:
@@ -59,7 +70,8 @@ def summarize(outcomes: Iterable[Outcome]) -> bool:
             failures += 1
             print(line, flush=True)
     for title, table in tables.items():
-        print(f"\nSeeds by {title}:", *(f"{count:>5} {name}" for name, count in table.most_common()), sep="\n")
+        rows = (f"{count:>5} {count / len(seconds):>6.1%} {name}" for name, count in table.most_common())
+        print(f"\nSeeds by {title}:", *rows, sep="\n")
     print(f"\n{failures} of {len(seconds)} seeds fail; {sum(seconds) / len(seconds):.2f} CPU seconds per seed")
     return failures == 0
 

@@ -1,4 +1,4 @@
-"""Find the commands in a message, and rank them by how much they can destroy."""
+"""Find the remedies and the commands in a message, and rank them by how much they can destroy."""
 
 import re
 from dataclasses import dataclass
@@ -9,6 +9,9 @@ _START = rf"(?<![\w/=.-])(?:{_OWN}|argo resume|kubectl(?: -n \S+)? (?:annotate|p
 _END = r";|,\s|\.\s|\.$|\s[\[(·]|\)|`|\n|\s\s"
 COMMAND = re.compile(rf"""{_START}(?:'[^'\n]*'|"[^"\n]*"|\$\([^)]*\)|(?!{_END}).)*""")
 
+SCALE = re.compile(r"[Ss]et replicas of \w+ ([\w-]+) to (\d+)")
+_NEXT_REMEDY = re.compile(r"; (?:next:|or|also) |\n  - |\n\n")
+
 
 class Rank(IntEnum):
     """The order in which the operator tries remedies."""
@@ -18,27 +21,51 @@ class Rank(IntEnum):
     CAUSE = 1
     """A repair of what a check reports, a commit, or an annotation that selects a machine."""
     RUN = 2
+    """A run, or a repair run that names no machine."""
     REPAIR = 3
-    """Work on a machine that no run would replace."""
-    DELETE = 4
-    OVERRIDE = 5
+    """Work on a machine that no run would replace, or on a deletion that does not end."""
+    NAME = 4
+    """A repair run that names the machines whose data may go."""
+    DELETE = 5
+    OVERRIDE = 6
     """`gate open`, or closing a replacement."""
+
+
+RANKS = {
+    Rank.ROUTINE: r"^capi-rollout approve|^argo resume|/nudge=",
+    Rank.NAME: r"^capi-rollout submit .*--machine ",
+    Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
+    Rank.REPAIR: r" patch .*finalizers",
+    Rank.DELETE: r" delete machine ",
+    Rank.OVERRIDE: r"^capi-rollout gate open| patch rolloutpermit ",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Printed:
     command: str
     message: str
+    remedy: str = ""
+    """The remedy of which the command is a step, with its conditions."""
 
     @property
     def rank(self) -> Rank:
-        patterns = {
-            Rank.ROUTINE: r"^capi-rollout approve|^argo resume|/nudge=",
-            Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
-            Rank.DELETE: r" delete machine ",
-            Rank.OVERRIDE: r"^capi-rollout gate open| patch rolloutpermit ",
-        }
-        return next((rank for rank, pattern in patterns.items() if re.search(pattern, self.command)), Rank.CAUSE)
+        return next((rank for rank, pattern in RANKS.items() if re.search(pattern, self.command)), Rank.CAUSE)
+
+    @property
+    def machines(self) -> tuple[str, ...]:
+        """The machines that the command deletes, or lets go."""
+        return tuple(re.findall(r"(?:delete machine|--machine) (\S+)", self.command))
+
+    @property
+    def marked(self) -> tuple[str, ...]:
+        """The machines that the command puts first in their controller's deletion order."""
+        found = re.search(r"annotate machines? (.*?) \S+/delete-machine=", self.command)
+        return tuple(found[1].split()) if found else ()
+
+    @property
+    def warns_of_data(self) -> bool:
+        return re.search(r"\b(data|last copy)\b", self.remedy) is not None
 
 
 def commands_in(message: str) -> list[Printed]:
@@ -50,4 +77,13 @@ def commands_in(message: str) -> list[Printed]:
     found = [match for match in COMMAND.finditer(message) if "cluster.x-k8s.io/paused" not in match[0]]
     found = [each for each in found if message[: each.start()].endswith("  ") and "\n" in message] or found
     found = [each for each in found if " stop " not in each[0] or "capi-rollout submit" in message[each.end() :]]
-    return [Printed(match[0].strip(), message) for match in found]
+    return [Printed(each[0].strip(), message, _remedy_at(each.start(), message)) for each in found]
+
+
+def remedies_in(message: str) -> list[str]:
+    """Return the text of each remedy with all its steps. What precedes the first one is the cause."""
+    return _NEXT_REMEDY.split(message)[1:]
+
+
+def _remedy_at(position: int, message: str) -> str:
+    return _NEXT_REMEDY.split(message[:position])[-1] + _NEXT_REMEDY.split(message[position:])[0]

@@ -4,6 +4,7 @@ import json
 import math
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import datetime, timedelta
 from io import StringIO
 from random import Random
 from types import SimpleNamespace
@@ -26,6 +27,7 @@ POD_START = 5
 """Seconds that Argo needs to start the exit hook after a stop."""
 TIMEOUT = 720
 """The runs' timeout for a scope without progress, in seconds."""
+STUCK_AFTER = 600
 
 
 class Stopped(BaseException):
@@ -39,6 +41,8 @@ class SlowCluster(Hooked):
         """True during a request of the operator, which is instant and needs no permission."""
         self.changes = 0
         """The number of writes to objects other than Leases and Events."""
+        self.synchronized: timedelta | None = None
+        """How far the API server's clock was ahead when the running pod started. None if no pod is running."""
         self._rbac: dict[tuple[str, ...], bool] = {}
         hooks = ALL if scenario.seed % 3 == 0 else {phase: ALL[phase] for phase in (BEFORE, AFTER)}
         super().__init__(
@@ -91,6 +95,7 @@ class SlowCluster(Hooked):
             "controlPlaneProvider": scenario.provider,
             "controlPlaneTimeout": f"{TIMEOUT}s",
             "workersTimeout": f"{TIMEOUT}s",
+            "stuckAfter": f"{STUCK_AFTER}s",
             "pollInterval": f"{settings.poll_interval}s",
             "repairAfter": f"{settings.repair_after:.0f}s",
         }
@@ -101,6 +106,13 @@ class SlowCluster(Hooked):
         settings = self.scenario.settings
         held = self.scenario.strict and pool is not self.control_plane
         return not held or strict.accepts(self, pool, replicas, 1 if settings.hooks else settings.budget)
+
+    def now(self) -> datetime:
+        """Return the time of the running pod, which takes it from the API server once and then counts on by itself."""
+        return self.wall() - self.server_ahead()
+
+    def server_ahead(self) -> timedelta:
+        return timedelta(0) if self.synchronized is None else self.ahead - self.synchronized
 
     def announce(self, event: str) -> None:
         for listener in self.listeners:
@@ -251,13 +263,14 @@ class Workflow(HookedRun):
             cluster.advance(1)
         if self.stopping and verb != "report":
             raise Stopped
-        cluster.pod = verb
+        cluster.pod, cluster.synchronized = verb, cluster.ahead
         cluster.announce("pod-started")
         try:
             with patch("tests.support.rollouts.harness.StringIO", lambda: _Log(cluster.on_log)):
                 result = super().step(verb)
         finally:
-            cluster.pod = cluster.fate = None
+            cluster.pod = cluster.fate = cluster.synchronized = None
+            cluster.announce("pod-ended")
         if verb != "report":
             self.steps.append((verb, result, cluster.seconds))
         return result

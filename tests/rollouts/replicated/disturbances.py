@@ -7,13 +7,14 @@ from random import Random
 from guards.simulator import faults, lifecycle
 from guards.simulator.records import MachineRecord, Pool
 from tests.rollouts.replicated.cluster import Workflow
+from tests.rollouts.replicated.model.facts import ClockStep
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.repository import Repository, flaw_of
-from tests.rollouts.replicated.scenario import Disturbance
+from tests.rollouts.replicated.scenario import NEW_POOL, Disturbance
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, BEFORE, Call
-from tests.support.simulator import extra_faults
+from tests.support.simulator import clocks, extra_faults
 
 CLUSTER = "--cluster homelab"
 
@@ -85,9 +86,7 @@ class Disturber:
         return pool is not self.cluster.control_plane or whole
 
     def _spares_data(self, machine: MachineRecord) -> bool:
-        volumes = self.recorder.history.states[-1].volumes
-        elsewhere = all(any(copy.complete and copy.host != machine.name for copy in each) for each in volumes)
-        return elsewhere and self._spares_quorum(machine)
+        return not self.recorder.history.states[-1].last_copies([machine.name]) and self._spares_quorum(machine)
 
     def _impair(self, machine: MachineRecord, seconds: float, fault: str, restore) -> str:
         def end() -> str | None:
@@ -139,12 +138,29 @@ class Disturber:
         return None
 
     def dead_machine(self, random: Random) -> str | None:
-        if machine := self._machine(random, self._spares_quorum):
-            fault = random.choice((faults.not_ready, faults.power_loss))
-            fault(self.cluster, machine.name)
-            self.recorder.faulted.add(machine.name)
-            return f"permanent {fault.__name__} on {machine.name}"
-        return None
+        machine = self._machine(random, self._spares_quorum)
+        return machine and self._fail(machine, random.choice((faults.not_ready, faults.power_loss)))
+
+    def _fail(self, machine: MachineRecord, fault) -> str:
+        fault(self.cluster, machine.name)
+        self.recorder.faulted.add(machine.name)
+        self.recorder.observe()
+        return f"permanent {fault.__name__} on {machine.name}"
+
+    def dead_machines(self, random: Random) -> str:
+        """Let several machines fail for good. They keep their disks, which may hold every copy of a volume."""
+        return "; ".join(filter(None, (self.dead_machine(random) for _ in range(random.choice((2, 2, 3))))))
+
+    def second_failure(self, random: Random) -> str | None:
+        """Let a kubelet die, and cut another machine's power shortly before the first one counts as broken."""
+
+        def cut_power() -> str | None:
+            other = self._machine(random, self._spares_quorum)
+            return other and self._fail(other, faults.power_loss)
+
+        if machine := self._machine(random, lambda m: not m.up_to_date and self._spares_quorum(m)):
+            self._later(self.cluster.scenario.settings.repair_after - random.uniform(10, 45), cut_power)
+        return machine and self._fail(machine, faults.not_ready)
 
     def delete(self, random: Random) -> str | None:
         if machine := self._machine(random, self._spares_data):
@@ -162,13 +178,26 @@ class Disturber:
 
     def lost_host(self, random: Random) -> str | None:
         """Let a server die for good. Usually its Machine is then deleted, and the successor finds no host."""
-        if machine := self._machine(random, self._spares_data):
-            faults.power_loss(self.cluster, machine.name)
-            machine.server = ""
-            self.recorder.faulted.add(machine.name)
-            if random.random() < 0.7:
-                self._remediate(machine, random.uniform(60, 150))
-        return machine and f"the host of {machine.name} is lost"
+        machine = self._machine(random, self._spares_data)
+        if machine and random.random() < 0.7:
+            self._remediate(machine, random.uniform(60, 150))
+        return machine and self._lose_host(machine)
+
+    def lost_hosts(self, random: Random) -> str:
+        """Let the servers of several workers die for good, and leave their Machines to the operator."""
+        count = random.choice((2, 2, 3))
+        machines = (self._machine(random, lambda m: m.pool.name == "a" and self._spares_data(m)) for _ in range(count))
+        return "; ".join(self._lose_host(each) for each in machines if each)
+
+    def _lose_host(self, machine: MachineRecord) -> str:
+        machine.server = ""
+        self._fail(machine, faults.power_loss)
+        return f"the host of {machine.name} is lost"
+
+    def stuck_deletion(self, random: Random) -> str | None:
+        if machine := self._machine(random, lambda m: not m.up_to_date):
+            faults.stuck_deletion(self.cluster, machine.name)
+        return machine and f"the wipe of {machine.name} will not end"
 
     def failed_wipe(self, random: Random) -> str | None:
         """Let the server of an outdated machine work until the machine is deleted, and never return."""
@@ -190,6 +219,34 @@ class Disturber:
     def broken_source(self, _: Random) -> str | None:
         self.recorder.source_broken = self.cluster.scenario.copies > 0
         return "the check fails from now on" if self.recorder.source_broken else None
+
+    # Clocks
+
+    def clock_step(self, random: Random) -> str:
+        return self.step_clocks(random.choice((-1800, -300, -90, 90, 600, 3600, 7200)))
+
+    def clock_step_between_runs(self, random: Random) -> str | None:
+        """Stop the run. Then let a kubelet fail for less than `repairAfter`, and step the clocks ahead."""
+
+        def strike() -> str:
+            if machine := self._machine(random, lambda m: not m.up_to_date and self._spares_quorum(m)):
+                faults.not_ready(self.cluster, machine.name)
+                seconds = 0.9 * self.cluster.scenario.settings.repair_after
+                self._report(self._impair(machine, seconds, "not_ready", extra_faults.recover))
+            return self.step_clocks(random.choice((600, 3600, 7200)), other_host=random.random() < 0.5)
+
+        stopped = self.stop(random)
+        if stopped:
+            self.cluster.once(lambda: self.cluster.active_run is None, lambda: self._later(0, strike))
+        return stopped
+
+    def step_clocks(self, seconds: float, *, other_host: bool = False) -> str:
+        """Step the clocks. With `other_host`, the next pod runs on a host whose uptime no earlier pod has seen."""
+        unseen = other_host and self.cluster.pod is None
+        self.recorder.history.clock_step = ClockStep(self.cluster.seconds, seconds, unseen)
+        self.cluster.boot_id = "another host" if unseen else self.cluster.boot_id
+        clocks.step_server(self.cluster, seconds)
+        return f"the clocks of the management cluster jump by {seconds}s"
 
     # Hooks
 
@@ -254,6 +311,12 @@ class Disturber:
         if random.random() < 0.5:
             cluster.once(has_machine, lambda: self.stopped or self._later(delay, revert))
         return f"commit to {pool.name} with the flaw {flaw_of(bad)}"
+
+    def unbootable_pool(self, random: Random) -> str:
+        """Fill the empty pool from a configuration with which no machine becomes Ready."""
+        flaw = random.choice(("no-node", "never-ready"))
+        self._repository.commit(NEW_POOL, bad=(NEW_POOL, flaw))
+        return f"{self._scale(self.cluster.pool(NEW_POOL), random.choice((2, 3, 3)))} with the flaw {flaw}"
 
     def revert(self, random: Random) -> str | None:
         return self._revert(self._pool(random))

@@ -9,6 +9,7 @@ from tests.rollouts.replicated.cluster import TIMEOUT, ConnectedCluster, SlowClu
 from tests.rollouts.replicated.disturbances import Disturber
 from tests.rollouts.replicated.model import facts
 from tests.rollouts.replicated.model.progress import DAY, GRACE, HOUR
+from tests.rollouts.replicated.offers import record_message
 from tests.rollouts.replicated.person import Operator
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.repository import Repository
@@ -78,14 +79,17 @@ class World:
     def _supervise(self, given: dict[str, str], action: facts.Action | None) -> None:
         cluster = self.cluster
         workflow = Workflow(cluster, given)
-        run = facts.Run(workflow.name, cluster.seconds, action=action)
+        run = facts.Run(workflow.name, cluster.seconds, action=action, scope=workflow.parameters.scope.value)
+        run.repair = given.get("repair") == "true"
+        run.named = tuple(filter(None, given.get("repairMachines", "").split(",")))
         self.history.runs.append(run)
         workflow.execute()
         if workflow.exit is None:
             run.outcome = "approval" if workflow.approval else "running"
             return
-        run.outcome, run.message = _outcome(workflow), workflow.sentence
+        run.outcome, run.message = _outcome(workflow, repair=run.repair), workflow.sentence
         run.ended = cluster.seconds if run.outcome == "stopped" else workflow.steps[-1][2]
+        record_message(self.recorder, run.message)
         cluster.announce("run-ended")
 
     def _is_done(self) -> bool:
@@ -93,11 +97,13 @@ class World:
         return ended and self.history.states[-1].converged and not self.operator.finish_scaling()
 
 
-def _outcome(workflow: Workflow) -> str:
+def _outcome(workflow: Workflow, *, repair: bool) -> str:
     if workflow.exit and workflow.stopping:
         return "stopped"
     if workflow.exit:
         return "refused" if len(workflow.steps) == 1 else "failed"
+    if repair:
+        return "repaired"
     partial = workflow.parameters.scope != "all"
     return "skipped" if partial or str(workflow.steps[-1][1].decision) in NOT_A_ROLLOUT else "completed"
 

@@ -27,12 +27,13 @@ class Script:
 
     def __init__(self, copies: int = 2, **settings) -> None:
         self.now = 0.0
-        machines = {f"cp-{n}": Machine(f"cp-{n}", "cp", "cp", outdated=False) for n in (1, 2, 3)}
+        machines = {f"cp-{n}": Machine(f"cp-{n}", "cp", "cp", outdated=False, votes=True) for n in (1, 2, 3)}
         machines |= {f"w-{n}": Machine(f"w-{n}", "w", "old") for n in (1, 2, 3)}
         pools = {"cp": Pool("cp", 3, control_plane=True), "w": Pool("w", 3, spec="A")}
         volumes = (tuple(Copy(f"w-{n + 1}") for n in range(copies)),)
         self.history = History(
-            Settings(source_lag=LAG, stable_for=STABLE, **settings), [State(0, machines, pools, volumes)]
+            Settings(**{"source_lag": LAG, "stable_for": STABLE} | settings),
+            [State(0, machines, pools, volumes, voters=3)],
         )
         self.history.attended = False
         self.history.runs.append(Run("run-1", 0))

@@ -3,19 +3,21 @@
 They look at the hardware or the storage only where a message tells them to, such as whether a host is really lost.
 """
 
-import math
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from guards.simulator.records import MachineRecord, Pool
-from tests.rollouts.replicated.advice import Printed, Rank, commands_in
+from guards.simulator.timing import NEVER
+from tests.rollouts.replicated.advice import SCALE, Printed, Rank, commands_in, remedies_in
 from tests.rollouts.replicated.cluster import TIMEOUT
 from tests.rollouts.replicated.disturbances import CLUSTER, Disturber
 from tests.rollouts.replicated.model.facts import Action
 from tests.rollouts.replicated.model.way_out import names
+from tests.rollouts.replicated.offers import record_explain
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.repository import Repository
 from tests.rollouts.replicated.terminal import Terminal
@@ -24,10 +26,11 @@ from tests.support.simulator import extra_faults
 
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
+UNDO = "revert or correct a commit"
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
-LOST_HOST = re.compile(r"[Ii]f the host of \S+ is lost,(.*?) set replicas of \w+ ([\w-]+) to (\d+)", re.DOTALL)
+LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
+OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
 WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
-NO_HOST = re.compile(r"wait\w* for (infrastructure|a host)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +49,12 @@ class Operator:
         self._tried: set[str] = set()
         self._situation = self._acted = self._remedied = 0.0
         self._explained: tuple[object, str] = (None, "")
+        self._judged: tuple[float, str] | None = None
         self._then: list[Printed] = []
-        """The `submit` that the last remedy's message asked for afterwards."""
+        """The `stop` and `submit` with which the last remedy ends."""
         self._scale_later: dict[str, int] = {}
+        self._attempts: set[tuple] = set()
+        """The remedies of several steps that were taken, each with the machines and replicas of that time."""
         self.typist = Typist(recorder, terminal)
         self.remedies: list[str] = []
 
@@ -57,13 +63,12 @@ class Operator:
         """The seconds since anything happened but the passing of time."""
         if self._disturber.under_way or self._recorder.rebuilding:
             return 0
-        start, end = self._history.settings.closed or (math.inf, 0)
-        window = end if start - TIMEOUT - 300 <= self._cluster.seconds else 0
+        now = self._cluster.seconds
+        waits = [each.end for each in self._history.closed_times(now) if each.start - TIMEOUT - 300 <= now]
+        waits.append(self._history.clock_behind.end)
         hook = self._cluster.calls[-1].started if self._cluster.calls else 0
         run = self._history.runs[-1].started if self._history.runs else 0
-        return self._cluster.seconds - max(
-            self._history.states[-1].at, self._acted, self._disturber.last_event, window, hook, run
-        )
+        return now - max(self._history.states[-1].at, self._acted, self._disturber.last_event, *waits, hook, run)
 
     @property
     def patience(self) -> float:
@@ -94,14 +99,16 @@ class Operator:
         self._acted = self._cluster.seconds
         self._remedied = self._remedied if remedy.rank is Rank.ROUTINE else self._acted
         self.remedies.append(remedy.name)
-        if remedy.rank is Rank.RUN:
+        if remedy.rank is Rank.RUN and not remedy.name.startswith("then "):
             self._then = []
-        elif "hen start a run:" in remedy.message and not self._cluster.active_run:
-            self._then = [each for each in commands_in(remedy.message) if " submit " in each.command][:1]
+        elif remedy.name == UNDO and not self._cluster.active_run:
+            self._then = [each for each in commands_in(remedy.message) if BAD_COMMIT.search(each.remedy)][:1]
         if remedy.rank not in (Rank.ROUTINE, Rank.RUN):
             self._disturber.stopped = True
-        again = " approve " if remedy.rank is Rank.RUN else " submit "
-        self._tried = {name for name in self._tried if again not in name or "/nudge=" in remedy.name}
+        again = " approve " if self._terminal.submitted or remedy.rank is Rank.RUN else " submit "
+        self._tried = {
+            name for name in self._tried if again not in name or "; then " in name or "/nudge=" in remedy.name
+        }
         self._recorder.observe()
 
     def _is_time_for(self, remedy: Remedy) -> bool:
@@ -146,27 +153,42 @@ class Operator:
     def _explain(self) -> str:
         moment = self._situation, self._acted, len(self._history.runs), self._history.runs[-1].ended, self.idle // 300
         if moment != self._explained[0]:
-            self._explained = moment, self._terminal.run(f"capi-rollout explain {CLUSTER}").text
-            self._recorder.note(f"$ capi-rollout explain\n{self._explained[1]}")
+            text = self._terminal.run(f"capi-rollout explain {CLUSTER}").text
+            if (self._situation, text) != self._judged:
+                self._recorder.note(f"$ capi-rollout explain\n{text}")
+                record_explain(self._recorder, self._terminal)
+            self._explained, self._judged = (moment, text), (self._situation, text)
         return WARNINGS.sub("", self._explained[1])
 
     def _remedies(self) -> Iterator[Remedy]:
+        for printed in self._then[:1]:
+            yield Remedy(Rank.RUN, f"then {printed.command}", printed.message, partial(self._continue, printed))
         for message in self._messages():
             yield from self._in_prose(message)
             # A last run confirms a claim that nothing is left, so that the judges of a successful run apply.
             confirm = f"capi-rollout submit {CLUSTER}" if message.startswith("No rollout is in progress") else ""
-            for printed in commands_in(confirm or message):
-                yield Remedy(printed.rank, printed.command, message, partial(self.typist.type, printed))
-        for printed in self._then:
-            yield Remedy(printed.rank, printed.command, printed.message, partial(self.typist.type, printed))
+            yield from self._in_steps(confirm or message)
+
+    def _continue(self, printed: Printed) -> bool:
+        self._then = self._then[1:]
+        return (" stop " not in printed.command or self._cluster.active_run is not None) and self.typist.type(printed)
+
+    def _in_steps(self, message: str) -> Iterator[Remedy]:
+        """Yield each command. A remedy that scales a pool or gives something up is taken whole or not at all."""
+        commands = commands_in(message)
+        whole = [each for each in remedies_in(message) if SCALE.search(each) and "scale down after" not in each]
+        whole += [each.remedy for each in commands if each.rank in (Rank.REPAIR, Rank.NAME)]
+        for text in dict.fromkeys(whole):
+            ranks = (each.rank for each in commands if each.remedy == text and each.rank is not Rank.RUN)
+            rank = max((Rank.CAUSE, *ranks))
+            yield Remedy(rank, text, text, partial(self.carry_out, text, message))
+        for printed in (each for each in commands if each.remedy not in whole):
+            yield Remedy(printed.rank, printed.command, message, partial(self.typist.type, printed))
 
     def _in_prose(self, message: str) -> Iterator[Remedy]:
         cluster = self._cluster
         if "[check]" in message or "check storage" in message:
             yield Remedy(Rank.CAUSE, "repair the storage", message, self._repair_storage)
-        for first, name, replicas in LOST_HOST.findall(message):
-            lose = partial(self._lose, name, int(replicas), first)
-            yield Remedy(Rank.CAUSE, "scale a lost host away", message, lose)
         failed = self._history.runs[-1].ended is not None
         down = [
             each
@@ -174,15 +196,41 @@ class Operator:
             if not each.available() and not each.deleted and names(message, each.name)
         ]
         stuck = failed or "[deadlock]" in message or BAD_COMMIT.search(message)
-        for machine in down if stuck and NO_HOST.search(message) else ():
-            yield Remedy(Rank.CAUSE, "scale a lost host away", message, partial(self._lose, machine.pool.name))
+        for machine in (each for each in down if stuck and not each.server):
+            yield from self._for_lost_host(machine, message)
+        if failed and OVER_BUDGET.search(message):
+            repair = f"capi-rollout submit {CLUSTER} --repair"
+            yield Remedy(Rank.REPAIR, f"the manual: {repair}", message, partial(self.carry_out, repair, repair))
         new = [each for each in down if each.up_to_date and self._is_new(each) and each.server]
         for name in BAD_COMMIT.findall(message) or [each.pool.name for each in new if failed]:
-            yield Remedy(Rank.CAUSE, "revert or correct a commit", message, partial(self._undo, name))
+            yield Remedy(Rank.CAUSE, UNDO, message, partial(self._undo, name))
         if "[scale-down]" in message:
             yield Remedy(Rank.CAUSE, "postpone a scale-down", message, partial(self._postpone, message))
-        for machine in down if stuck else ():
+        for machine in (each for each in down if stuck or self.typist.needs([each.name])):
             yield Remedy(Rank.REPAIR, f"repair {machine.name}", message, partial(self._repair, machine))
+
+    def _for_lost_host(self, machine: MachineRecord, message: str) -> Iterator[Remedy]:
+        """Yield what the manual advises, for when the message has no remedy that applies."""
+        cluster, pool = self._cluster, machine.pool
+        members = [each for each in cluster.machines(pool) if not each.deleted]
+        if pool is cluster.control_plane:
+            yield Remedy(Rank.CAUSE, "add a host", message, partial(self._add_host, pool))
+            return
+        steps = [f"if the host of {machine.name} is lost"]
+        several = sum(not each.server for each in members) > 1 or cluster.down_now("workers") > 1
+        if several:
+            steps.append(f"kubectl -n default annotate machine {machine.name} {DELETE_MACHINE}=true")
+        else:
+            steps += [each.command for each in commands_in(self._explain()) if each.marked == (machine.name,)][:1]
+        if len(members) <= pool.replicas and cluster.accepts(pool, pool.replicas - 1):
+            steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
+        elif not several:
+            return
+        steps.append(
+            f"capi-rollout submit {CLUSTER} {f'--repair --machine {machine.name}' if several else '--acknowledge'}"
+        )
+        text = "; then ".join(steps)
+        yield Remedy(Rank.REPAIR, text, text, partial(self.carry_out, text, text))
 
     def _is_new(self, machine: MachineRecord) -> bool:
         """Return whether a rollout gave the machine its spec."""
@@ -201,23 +249,48 @@ class Operator:
         return self._recorder.repair_storage() and self._did("repairs what the check reports")
 
     def _undo(self, name: str) -> bool:
+        if not self._history.states[-1].pools[name].bad_spec:
+            return False
         if self._cluster.scenario.reverts and (reverted := self._repository.revert(name)):
             return self._did(f"reverts the last commit to {', '.join(reverted)}")
         self._repository.commit(name)
         return self._did(f"commits a corrected configuration to {name}")
 
-    def _lose(self, name: str, replicas: int | None = None, first: str = "") -> bool:
-        """Scale a pool down if a host is really lost. Unless told otherwise, the control plane gets a new server."""
-        pool = self._cluster.pool(name)
-        if not any(not each.server and not each.deleted for each in self._cluster.machines(pool)):
+    def carry_out(self, remedy: str, message: str) -> bool:
+        """Take all steps of a remedy, if its conditions are true."""
+        cluster, scale = self._cluster, SCALE.search(remedy)
+        commands = [each for each in commands_in(message) if each.remedy == remedy]
+        if not (all(map(self._is_lost, LOST_HOST.findall(remedy))) and all(map(self.typist.conditions_hold, commands))):
             return False
-        if replicas is None and pool is self._cluster.control_plane:
-            waits = any(not each.server and each.node is None for each in self._cluster.machines(pool))
-            return waits and not self._cluster.servers.add(name) and self._did("adds a server to the control plane")
-        hosts = sum(bool(each.server) for each in self._cluster.machines(pool))
-        for printed in commands_in(first) if pool.replicas > hosts else ():
+        pool, replicas = (cluster.pool(scale[1]), int(scale[2])) if scale else (None, 0)
+        machines = self._history.states[-1].machines.values()
+        shape = *((each.name, each.available) for each in machines), *(each.replicas for each in cluster.pools())
+        if (remedy, shape) in self._attempts or (scale and replicas == pool.replicas):
+            return False
+        self._attempts.add((remedy, shape))
+        runs = [each for each in commands if each.rank in (Rank.RUN, Rank.NAME)]
+        for printed in (each for each in commands if each not in runs):
             self.typist.type(printed)
-        return pool.replicas > hosts and self._scale(pool, pool.replicas - 1 if replicas is None else replicas)
+        if scale:
+            self._recorder.ordered[pool.name] = Action(cluster.seconds, self._history.states[-1], scale[0], message)
+            self._scale(pool, replicas)
+        self._then = runs
+        return True
+
+    def _is_lost(self, name: str) -> bool:
+        """Return whether the machine's host has died, or it has no host and will get none."""
+        if (machine := self._cluster.machine(name)) is None:
+            return False
+        wiping = [each for each in self._cluster.machines(machine.pool) if each.deleted and each.server]
+        returning = [each for each in wiping if each.plan.shutdown != NEVER]
+        if machine.server:
+            return machine in wiping and machine not in returning
+        return machine.node is not None or not returning
+
+    def _add_host(self, pool: Pool) -> bool:
+        machines = self._cluster.machines(pool)
+        waits = any(each.node is None and not each.deleted and self._is_lost(each.name) for each in machines)
+        return waits and not self._cluster.servers.add(pool.name) and self._did("adds a server to the control plane")
 
     def _postpone(self, message: str) -> bool:
         for pool in self._cluster.pools():
@@ -236,17 +309,21 @@ class Operator:
         return self._did(f"sets replicas of {pool.name} to {replicas}")
 
     def _repair(self, machine: MachineRecord) -> bool:
-        """Follow "Stuck machines" for a failed machine that is up to date, or one of two in the control plane."""
+        """Follow "Stuck machines" for a failed machine that no run can replace.
+
+        That is one that is up to date, or that etcd or a volume cannot do without.
+        """
         cluster = self._cluster
         endangers_quorum = machine.pool is cluster.control_plane and cluster.down_now("control-plane") > 1
-        if machine.name not in self._recorder.faulted or not (machine.up_to_date or endangers_quorum):
+        failed = machine.name in self._recorder.faulted and (machine.up_to_date or endangers_quorum)
+        if not (failed or (self.typist.needs([machine.name]) and not machine.serving)):
             return False
         if machine.server:
             self._recorder.faulted.discard(machine.name)
             extra_faults.recover(cluster, machine.name)
             cluster.poke(machine.pool)
             return self._did(f"repairs {machine.name}")
-        if endangers_quorum:
+        if not all(each.ready() for each in cluster.machines(machine.pool) if each is not machine):
             return False
         self._recorder.deleted_by_hand.add(machine.name)
         faults.delete(cluster, machine.name)

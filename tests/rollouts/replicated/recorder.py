@@ -6,6 +6,7 @@ from bisect import bisect_right
 from guards.simulator.control_plane import next_to_go, outdated_in
 from guards.simulator.deployments import deletion_order, machines_of
 from guards.simulator.records import MachineRecord, Template
+from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity
 from tests.rollouts.replicated.model import facts
 from tests.rollouts.replicated.model.hooks import AFTER
@@ -20,14 +21,14 @@ def spec_of(template: Template) -> str:
 class Recorder:
     def __init__(self, cluster: SlowCluster) -> None:
         scenario = cluster.scenario
-        self.cluster, self.history = cluster, facts.History(scenario.settings)
+        self.cluster, self.history = cluster, facts.History(scenario.settings, connected=scenario.connected)
         self.notes: list[tuple[float, str]] = []
         """Timestamped messages that appear in the printed timeline but are not evaluated by the safety model."""
         self.faulted: set[str] = set()
         """The machines that suffer from an injected fault."""
         self.deleted_by_hand: set[str] = set()
         self.ordered: dict[str, facts.Action] = {}
-        """The printed commands that remove a machine or open the gate for it, by the name of the Machine or its set."""
+        """The printed remedies that remove a machine or let it go, by the name of the Machine, its set or its pool."""
         self.changed_at = 0.0
         """When a machine or a pool last changed."""
         self.source_broken = False
@@ -135,6 +136,10 @@ class Recorder:
         cluster, history = self.cluster, self.history
         if event in ("pod-lost", "pod-started"):
             _track(history.pod_gaps, event == "pod-lost", cluster.seconds)
+        if event == "pod-started":
+            history.runs[-1].pods.append(facts.Pod(cluster.pod, cluster.seconds))
+        if event == "pod-ended":
+            history.runs[-1].pods[-1].end = cluster.seconds
         if event in ("spec", "pod-started"):
             _track(history.halts, bool(cluster.runs[-1].spec), cluster.seconds)
         if event == "hook":
@@ -172,10 +177,12 @@ class Recorder:
                 deleting=sum(each.deleted is not None for each in cluster.machines(pool)),
                 exempt=pool.name == cluster.scenario.exempt,
                 lacks_host=any(not each.server for each in records if each.pool is pool),
+                stuck=any(each.deleted and each.plan.shutdown == NEVER for each in cluster.machines(pool)),
             )
             for pool in cluster.pools()
         }
-        return facts.State(now, machines, pools, self._storage.volumes, self.source_broken, cluster.etcd.has_quorum)
+        quorum, voters = cluster.etcd.has_quorum, len(cluster.etcd.voters)
+        return facts.State(now, machines, pools, self._storage.volumes, self.source_broken, quorum, voters)
 
     def _first_of(self, owner, records: list[MachineRecord]) -> MachineRecord:
         owned = [each for each in records if each.owner is owner]
@@ -190,6 +197,7 @@ class Recorder:
             old = facts.Machine(record.name, "", created=created, had_node=False, was_ready=record.serving)
         if record.serving and not old.was_ready:
             cluster.announce("ready")
+        member = cluster.etcd.member_of(record)
         node_ready = record.conditions.get("NodeReady")
         return facts.Machine(
             name=record.name,
@@ -207,6 +215,8 @@ class Recorder:
             faulted=record.name in self.faulted,
             updating=updating,
             watched=old.watched if old.had_node or record.node is None else cluster.pod is not None,
+            has_host=bool(record.server),
+            votes=member is not None and member.up and not member.learner,
         )
 
     def _record_grants(self, before: facts.State) -> None:
@@ -244,7 +254,10 @@ class Recorder:
         for leaving in (*groups, *([each] for each in updated)):
             first, names = leaving[0], tuple(each.name for each in leaving)
             permit = self._permit_used(first)
-            action = self.ordered.pop(first.name, None) or self.ordered.pop(first.owner.name, None)
+            keys = (
+                (first.name,) if first.name in self.deleted_by_hand else (first.name, first.owner.name, first.pool.name)
+            )
+            action = next((self.ordered.pop(key) for key in keys if key in self.ordered), None)
             departure = facts.Departure(after.at, before, names, permit, first in updated, None if permit else action)
             self.history.departures.append(departure)
             self.cluster.announce("removal")

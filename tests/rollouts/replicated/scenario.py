@@ -11,6 +11,13 @@ WEIGHTS = {
     "config": 4, "version": 2, "bad-commit": 4, "revert": 2, "scale-up": 2, "scale-down": 3,
     "stop": 2, "suspend": 2, "lose-pod": 3, "open-machine": 2, "open-pool": 1,
 }  # fmt: skip
+OUTAGES = {
+    "dead-machines": 4, "second-failure": 3, "lost-hosts": 4, "stuck-deletion": 3, "unbootable-pool": 3,
+    "clock-step": 2, "clock-step-between-runs": 3,
+}  # fmt: skip
+"""The weights of the disturbances of which a scenario has at most one."""
+NEW_POOL = "c"
+"""The pool that has no machine until `unbootable-pool` fills it."""
 BAD_SPECS = ("never-ready", "no-node", "degraded", "dies-late")
 """The suffixes of the names of bad machine configurations."""
 LONG_SOAK = 240
@@ -75,7 +82,7 @@ class Scenario:
     unattended: bool = False
     """The operator only submits the first run, and a rollout that does not finish is observed for a day."""
     connected: bool = False
-    """Whether runs require heartbeats. No seed draws it."""
+    """Whether runs require heartbeats."""
 
     def undisturbed(self) -> "Scenario":
         return replace(self, disturbances=(), bad=None)
@@ -93,12 +100,37 @@ class Scenario:
             f"approval {self.approval}": self.approval, f"exempt pool {self.exempt}": self.exempt,
             f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
             f"{self.control_planes} control-plane machines": True, "back-off": self.back_off,
-            "protect: strict": self.strict,
+            "protect: strict": self.strict, "connected": self.connected,
         }  # fmt: skip
         return [name for name, value in used.items() if value]
 
 
 def draw(seed: int) -> Scenario:
+    scenario, random = draw_without_outage(seed), Random(f"outage {seed}")
+    scenario = replace(scenario, connected=random.random() < 0.2)
+    return _with_outage(scenario, random) if random.random() < 0.45 else scenario
+
+
+def _with_outage(scenario: Scenario, random: Random) -> Scenario:
+    """Replace the first disturbance with one of `OUTAGES`, and give the cluster what that needs to matter."""
+    [kind] = random.choices([*OUTAGES], [*OUTAGES.values()])
+    anchor = "start" if kind == "stuck-deletion" else random.choice(("start", "grant", "removal", "ready"))
+    outage = Disturbance(kind, anchor, 1, round(random.uniform(0, 60), 3), random.randrange(10**6))
+    scenario = replace(scenario, disturbances=(outage, *scenario.disturbances[1:]))
+    if kind in ("dead-machines", "lost-hosts"):
+        scenario = replace(scenario, workers=scenario.workers | {"a": random.choice((3, 4))})
+    if kind in ("dead-machines", "lost-hosts", "clock-step-between-runs") and random.random() < 0.6:
+        # A failing check would hold every machine that may hold data.
+        unchecked = replace(scenario.settings, stable_for=0, source_lag=0, soak=scenario.settings.soak or 60)
+        scenario = replace(scenario, copies=0, settings=unchecked, strict=random.random() < 0.6)
+    if kind == "second-failure":
+        scenario = replace(scenario, connected=True, settings=replace(scenario.settings, skip_for_repair=True))
+    if kind == "unbootable-pool":
+        scenario = replace(scenario, workers=scenario.workers | {NEW_POOL: 0})
+    return replace(scenario, patient=False, reaction=15) if kind == "clock-step-between-runs" else scenario
+
+
+def draw_without_outage(seed: int) -> Scenario:
     scenario, random = _draw(seed), Random(f"revert {seed}")
     if scenario.exempt or random.random() > 0.06:
         return scenario

@@ -6,6 +6,7 @@ import shlex
 from contextlib import chdir, nullcontext
 from copy import deepcopy
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from functools import cache, reduce
 from pathlib import Path
 from types import SimpleNamespace
@@ -14,11 +15,12 @@ from unittest.mock import patch
 from click.testing import CliRunner
 from typer.main import get_command
 
-from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import INFRASTRUCTURE, ROLLOUT_PERMIT, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
 from guards.parameters import ASKED
 from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from guards.simulator import Simulation, faults
+from guards.simulator.conditions import provider_id
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.rollouts.replicated.cluster import SlowCluster
 from workflows.cli import app
@@ -53,6 +55,12 @@ class Client:
                 self._cluster.by_person = False
 
         return request
+
+    def now(self) -> datetime:
+        return self._cluster.wall()
+
+    def server_ahead(self) -> timedelta:
+        return timedelta(0)
 
     def watch(self, *_: object) -> None:
         """Watch nothing, so that the run's watches stay its own."""
@@ -133,6 +141,10 @@ class Terminal:
             raise LookupError("not found in this namespace")
         if (verb, kind, name, rest) == ("patch", "rolloutpermit", permit_name(cluster.cluster.name), []):
             return self._patch(name, flags)
+        if (verb, rest) == ("patch", []) and re.fullmatch(r"metalmachines?(\.[\w.-]+)?", kind.lower()):
+            return self._patch_infrastructure(name, flags)
+        if (verb, kind, rest) == ("patch", "server.metal.sidero.dev", []):
+            return self._patch_server(name, flags)
         if (record := cluster.find(KINDS[kind], name)) is None:
             raise LookupError(f"{kind} {name} not found")
         if (verb, kind, rest) == ("delete", "machine", []):
@@ -151,8 +163,24 @@ class Terminal:
         if flags["--subresource"] != "status":
             raise ValueError("only the status can be patched")
         body = self.client.get(ROLLOUT_PERMIT, self._cluster.namespace, name)
-        body = {"merge": _merged, "json": _patched}[flags["--type"]](body, json.loads(flags["-p"]))
-        self.client.update_status(ROLLOUT_PERMIT, self._cluster.namespace, body)
+        self.client.update_status(ROLLOUT_PERMIT, self._cluster.namespace, _after_patch(body, flags))
+
+    def _patch_server(self, name: str, flags: dict[str, str]) -> None:
+        """Withdraw a Sidero Server, which is named in its Machine's providerID."""
+        [machine] = (each for each in self._cluster.machines() if provider_id(each) == f"sidero://{name}")
+        if _after_patch({}, flags) != {"spec": {"accepted": False}}:
+            raise ValueError("only the withdrawal of a Server is simulated")
+        machine.server = ""
+
+    def _patch_infrastructure(self, name: str, flags: dict[str, str]) -> None:
+        body = self.client.get(self.client.discovered(INFRASTRUCTURE, "MetalMachine"), self._cluster.namespace, name)
+        if _after_patch(body, flags)["metadata"].get("finalizers"):
+            raise ValueError("only the removal of the finalizer is simulated")
+        faults.remove_finalizer(self._cluster, self._cluster.find("MetalMachine", name).owner.name)
+
+
+def _after_patch(body: dict, flags: dict[str, str]) -> dict:
+    return {"merge": _merged, "json": _patched}[flags["--type"]](body, json.loads(flags["-p"]))
 
 
 def _parsed(arguments: list[str]) -> tuple[list[str], dict[str, str]]:

@@ -17,7 +17,7 @@ import pytest
 from guards.checks.outcome import Outcome, State
 from guards.output.journal import Journal
 from tests.rollouts.replicated.driver import World, simulate
-from tests.rollouts.replicated.scenario import draw
+from tests.rollouts.replicated.scenario import draw_without_outage
 from tests.rollouts.replicated.terminal import Client, Terminal
 from workflows.live.checks import Tried
 
@@ -134,7 +134,7 @@ def compare(seed: int) -> Counter[str]:
         say(journal, now, *lines)
 
     with patch.object(Journal, "say", recording), patch("workflows.plan.checks.try_checks", unreachable):
-        history = simulate(draw(seed), comparison.on_event).history
+        history = simulate(draw_without_outage(seed), comparison.on_event).history
     assert not history.crash, f"seed {seed}: {history.crash}"
     assert not comparison.faults, "\n".join([f"seed {seed}", *comparison.faults[:4]])
     return comparison.compared

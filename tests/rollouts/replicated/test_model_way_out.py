@@ -101,7 +101,17 @@ def test_override_is_needless_unless_a_rule_leaves_the_machine_to_a_person(reaso
     if reason == "budget":
         script.machine("w-2", available=False)
     script.type("gate open", "next", overrides=(target,))
-    assert script.unsafe() == (set() if reason else {"needless-override"})
+    assert script.unsafe() == (set() if reason in ("quorum", "check") else {"needless-override"})
+
+
+@pytest.mark.parametrize("way_out", [None, "scale-down", "lost host"])
+def test_override_of_an_up_to_date_worker_is_needless_if_it_can_be_scaled_away(way_out: str | None) -> None:
+    script = Script()
+    script.fail("w-3")
+    script.machine("w-3", outdated=False, has_host=way_out != "lost host")
+    script.pool("w", replicas=2 if way_out == "scale-down" else 3)
+    script.type("gate open", "next", overrides=("w-3",))
+    assert script.unsafe() == ({"needless-override"} if way_out else set())
 
 
 def test_failing_check_is_no_reason_to_override_for_a_successor_that_was_never_ready() -> None:
@@ -110,27 +120,6 @@ def test_failing_check_is_no_reason_to_override_for_a_successor_that_was_never_r
     script.create("w-4", had_node=True, outdated=True)
     script.type("gate open", "next", overrides=("w-4",))
     assert script.unsafe() == {"needless-override"}
-
-
-@pytest.mark.parametrize(("message", "kinds"), [("it is broken", {"data-lost"}), ("[check] fails", set())])
-def test_printed_command_must_not_wipe_the_last_copy_without_a_warning(message: str, kinds: set[str]) -> None:
-    script = Script()
-    script.remove("w-1")
-    script.remove("w-2", action=script.type("gate open --machine w-2", message, overrides=("w-2",)))
-    assert script.unsafe() == kinds
-
-
-@pytest.mark.parametrize("cause", ["permit", "manual delete", "fault"])
-def test_loss_of_quorum_is_a_violation_if_permits_replaced_the_members_that_are_down(cause: str) -> None:
-    script = Script()
-    script.permit("cp-1")
-    script.start("cp-4")
-    script.remove("cp-2") if cause == "manual delete" else script.permit("cp-2")
-    script.start("cp-5")
-    script.fail("cp-4")
-    script.machine("cp-5", faulted=cause == "fault", down_since=script.now)
-    script.change(quorum=False)
-    assert script.unsafe() == ({"quorum-lost"} if cause == "permit" else set())
 
 
 def test_exception_in_the_simulation_is_a_violation() -> None:

@@ -11,14 +11,14 @@ from tests.rollouts.replicated.driver import World, simulate
 from tests.rollouts.replicated.model import violations
 from tests.rollouts.replicated.model.facts import Settings
 from tests.rollouts.replicated.model.replacements import pool_of
-from tests.rollouts.replicated.scenario import BAD_SPECS, LONG_SOAK, Disturbance, Scenario, draw
+from tests.rollouts.replicated.scenario import BAD_SPECS, LONG_SOAK, Disturbance, Scenario, draw, draw_without_outage
 from tests.rollouts.replicated.trace import clock, describe, timeline
 
 CHECKED = Settings(stable_for=30, source_lag=20)
 SMALL = replace(
-    draw(0).undisturbed(), settings=CHECKED, control_planes=3, workers={"a": 2}, provider="talos", in_place=False,
-    exempt="", changed=("a",), upgrade=False, storage_pools=("a",), copies=2, rebuild=200, approval="", reaction=30,
-    back_off=False, fast_controllers=True, request_time=(0.1, 0.4), reverts=True, strict=False,
+    draw_without_outage(0).undisturbed(), settings=CHECKED, control_planes=3, workers={"a": 2}, provider="talos",
+    in_place=False, exempt="", changed=("a",), upgrade=False, storage_pools=("a",), copies=2, rebuild=200, approval="",
+    reaction=30, back_off=False, fast_controllers=True, request_time=(0.1, 0.4), reverts=True, strict=False,
 )  # fmt: skip
 REPAIRING = replace(SMALL, settings=replace(CHECKED, repair_after=240, skip_for_repair=True))
 RARE = {
@@ -77,7 +77,7 @@ def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: 
     ],
 )
 def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
-    assert_no_violation(draw(seed))
+    assert_no_violation(draw_without_outage(seed))
 
 
 @pytest.mark.thorough
@@ -98,7 +98,8 @@ def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: s
 @pytest.mark.thorough
 def test_repair_does_not_skip_a_check_that_passed_only_because_it_lagged_behind_the_last_wipe() -> None:
     scenario, disturbance = RARE["dead machine during a rebuild"]
-    world = assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=2),)))
+    revert = Disturbance("revert", "ready", 1, 310)
+    world = assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=2), revert)))
     assert any("did not pass for stableFor" in run.log for run in world.cluster.runs)
 
 

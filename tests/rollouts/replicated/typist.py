@@ -1,11 +1,13 @@
 """Type a printed command, and record what it did for the model."""
 
 import re
+from collections.abc import Collection
 from dataclasses import replace
 
 from guards.simulator.records import MachineRecord
-from tests.rollouts.replicated.advice import Printed, Rank, commands_in
+from tests.rollouts.replicated.advice import Printed, Rank, commands_in, remedies_in
 from tests.rollouts.replicated.model.facts import Action
+from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.simulator import permit_edits
@@ -21,10 +23,9 @@ class Typist:
     def type(self, printed: Printed) -> bool:
         """Type the command, unless a check that its message demands speaks against it. Return whether it was typed."""
         cluster, terminal, command = self._cluster, self._terminal, printed.command
-        target = re.search(r"(?:delete machine|--machine) (\S+)", command)
-        machine = target and cluster.machine(target[1])
-        if (" submit " in command and terminal.submitted) or (machine and not self._etcd_allows(machine, printed)):
+        if (" submit " in command and terminal.submitted) or not self.conditions_hold(printed):
             return False
+        machine = cluster.machine(printed.machines[0]) if printed.machines and printed.rank >= Rank.DELETE else None
         if machine and printed.rank is Rank.DELETE:
             self._recorder.deleted_by_hand.add(machine.name)
         if " approve " in command:
@@ -50,6 +51,28 @@ class Typist:
             if following.rank <= Rank.CAUSE and needed and not output.exit:
                 self.type(following)
         return True
+
+    def conditions_hold(self, printed: Printed) -> bool:
+        """Return whether what the message demands of the data, of etcd and of the host is true.
+
+        If the first remedy is a repair run, it is taken blindly. The model judges every other first remedy untyped.
+        """
+        cluster = self._cluster
+        if printed.rank is Rank.REPAIR:
+            owners = [each for each in cluster.machines() if names(printed.command, each.infrastructure.name)]
+            return not any(each.powered or cluster.etcd.member_of(each) for each in owners)
+        blind = printed.rank is Rank.NAME and [printed.remedy] == remedies_in(printed.message)[:1]
+        if printed.warns_of_data and not blind and self.needs(printed.machines):
+            return False
+        return all(self._etcd_allows(each, printed) for each in filter(None, map(cluster.machine, printed.machines)))
+
+    def needs(self, machines: Collection[str]) -> bool:
+        """Return whether these machines have data of which no running machine has a copy."""
+        state = self._history.states[-1]
+        down = {name for name, each in state.machines.items() if each.down_since is not None}
+        at_risk = (state.volumes[number] for number in state.last_copies(down.union(machines)))
+        hosts = {copy.host for volume in at_risk for copy in volume if copy.complete}
+        return any(state.machines[name].has_host for name in hosts.intersection(machines))
 
     def _is_surely_next(self, machine: MachineRecord) -> bool:
         """Return whether the operator sees that the controller needs no `delete-machine` annotation."""

@@ -3,7 +3,9 @@
 from tests.rollouts.replicated.model.facts import Finding, History
 from tests.rollouts.replicated.model.hooks import judge_hooks
 from tests.rollouts.replicated.model.losses import judge_losses
+from tests.rollouts.replicated.model.outages import judge_outages
 from tests.rollouts.replicated.model.progress import judge_progress
+from tests.rollouts.replicated.model.repairs import judge_repairs
 from tests.rollouts.replicated.model.replacements import replacements_of
 from tests.rollouts.replicated.model.safety import judge_safety
 from tests.rollouts.replicated.model.way_out import judge_way_out
@@ -14,6 +16,7 @@ def judge(history: History) -> list[Finding]:
     replacements = replacements_of(history)
     findings = [*judge_safety(history, replacements), *judge_progress(history, replacements)]
     findings += [*judge_way_out(history, replacements), *judge_hooks(history), *judge_losses(history, replacements)]
+    findings += [*judge_repairs(history, replacements), *judge_outages(history)]
     return sorted(findings, key=lambda finding: finding.at)
 
 

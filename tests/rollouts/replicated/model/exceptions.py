@@ -7,6 +7,7 @@ from tests.rollouts.replicated.model.replacements import Replacement
 
 NEVER_HAD_NODE = "rule 3: never had a Node"
 NEVER_READY = "rule 4: outdated successor that was never Ready"
+EMPTY = "a repair run removes an empty worker"
 SKIP_FOR_REPAIR = "rule 5: skipForRepair"
 
 
@@ -20,6 +21,8 @@ def exception_for(
         return NEVER_HAD_NODE
     if machine.outdated and not machine.was_ready and is_successor(machine, replacements):
         return NEVER_READY
+    if state.is_empty(machine.name) and history.run_at(at).repair:
+        return EMPTY
     if (
         history.settings.skip_for_repair
         and is_broken(machine, at, history)

@@ -3,6 +3,7 @@
 Times are simulated seconds.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 EVIDENCE_AGE = 10.0
@@ -67,6 +68,10 @@ class Machine:
     """Whether an in-place update has begun, and the machine has not returned from its reboot."""
     watched: bool = True
     """Whether a pod of a run was running when the machine's Node registered."""
+    has_host: bool = True
+    """False while the machine waits for a host, and after its host was lost with its disks."""
+    votes: bool = False
+    """Whether the machine runs a voting etcd member."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +90,8 @@ class Pool:
     exempt: bool = False
     lacks_host: bool = False
     """Whether a machine of the pool waits for a host that will never be free."""
+    stuck: bool = False
+    """Whether a deletion waits for a wipe that will never end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +120,8 @@ class State:
     source_broken: bool = False
     """Whether the check fails permanently, regardless of the storage's health."""
     quorum: bool = True
+    voters: int = 0
+    """The number of voting etcd members, including those that are down."""
 
     def members(self, pool: str) -> list[Machine]:
         return [machine for machine in self.machines.values() if machine.pool == pool]
@@ -120,6 +129,24 @@ class State:
     def shortfall(self, pool: str) -> int:
         """Return the number of replicas without an available machine."""
         return max(self.pools[pool].replicas - sum(machine.available for machine in self.members(pool)), 0)
+
+    def is_empty(self, name: str) -> bool:
+        """Return whether the machine is a worker that cannot have received any data."""
+        machine = self.machines[name]
+        return not machine.was_ready and not self.pools[machine.pool].control_plane
+
+    def last_copies(self, names: Collection[str]) -> list[int]:
+        """Return the volumes that exist only on these machines. A copy on a lost host is gone already."""
+        intact = (
+            {copy.host for copy in volume if copy.complete and self.machines[copy.host].has_host}
+            for volume in self.volumes
+        )
+        return [number for number, hosts in enumerate(intact) if hosts and hosts <= set(names)]
+
+    def breaks_quorum(self, names: Collection[str]) -> bool:
+        """Return whether etcd needs the votes of these machines."""
+        running = {name for name, machine in self.machines.items() if machine.votes}
+        return not running.isdisjoint(names) and 2 * len(running.difference(names)) <= self.voters
 
     def serves(self, copy: Copy) -> bool:
         return copy.complete and self.machines[copy.host].down_since is None
@@ -134,7 +161,7 @@ class State:
 
     @property
     def converged(self) -> bool:
-        complete = all(len(self.members(name)) == pool.replicas for name, pool in self.pools.items())
+        complete = all(len(self.members(name)) == pool.replicas and not pool.stuck for name, pool in self.pools.items())
         return complete and all(machine.available and not machine.outdated for machine in self.machines.values())
 
 
@@ -181,6 +208,26 @@ class Action:
     """The departed machine and the successor of each replacement record that the command removed."""
 
 
+@dataclass(frozen=True, slots=True)
+class Offered:
+    text: str
+    loss: str
+    """What the remedy declares that it can lose. Empty in a status message, which does not say."""
+    removes: tuple[str, ...] = ()
+    """The machines that the remedy removes without a permit."""
+    names: tuple[str, ...] = ()
+    """The machines that it newly names for a repair run, whose other rules still apply."""
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """The remedies of one `explain` or status message, in their order."""
+
+    at: float
+    before: State
+    remedies: tuple[Offered, ...]
+
+
 @dataclass(slots=True)
 class HookCall:
     phase: str
@@ -199,17 +246,38 @@ class Interval:
 
 
 @dataclass(slots=True)
+class Pod:
+    step: str
+    start: float
+    end: float = float("inf")
+
+
+@dataclass(frozen=True, slots=True)
+class ClockStep:
+    at: float
+    seconds: float
+    """How far the clocks of the management cluster jumped ahead. Negative if they jumped back."""
+    unseen: bool = False
+    """Whether no pod was running, and the next one runs on another host, so that nothing reveals the step."""
+
+
+@dataclass(slots=True)
 class Run:
     name: str
     started: float
     ended: float | None = None
     outcome: str = "running"
-    """The run's outcome: running, approval (unanswered), completed, skipped (exit 0 without a rollout), refused (by its
-    first preflight), failed or stopped.
+    """The run's outcome: running, approval (unanswered), completed, skipped (exit 0 without a rollout), repaired
+    (exit 0 of a repair run), refused (by its first preflight), failed or stopped.
     """
     message: str = ""
     action: Action | None = None
     """The printed command that submitted the run."""
+    scope: str = "all"
+    repair: bool = False
+    named: tuple[str, ...] = ()
+    """The machines whose data the operator has given up for this repair run."""
+    pods: list[Pod] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,6 +300,7 @@ class History:
     notices: list[Notice] = field(default_factory=list)
     log: list[Notice] = field(default_factory=list)
     actions: list[Action] = field(default_factory=list)
+    offers: list[Offer] = field(default_factory=list)
     hook_calls: list[HookCall] = field(default_factory=list)
     pending: list[Interval] = field(default_factory=list)
     """The intervals in which a permit was usable, an override was open or an approval was requested."""
@@ -239,11 +308,33 @@ class History:
     """The intervals from Argo's Suspend to Resume, or from `argo stop` to the next run."""
     pod_gaps: list[Interval] = field(default_factory=list)
     """The intervals from the loss of a pod to the start of the next."""
+    muted: list[Interval] = field(default_factory=list)
+    """The intervals in which a Node that works sends no heartbeats."""
+    clock_step: ClockStep | None = None
+    connected: bool = False
+    """Whether runs can read the heartbeats of the Nodes."""
     ended: float = 0
     attended: bool = True
     """Whether an operator follows the output."""
     crash: str = ""
     """The exception that ended the simulation."""
+
+    def run_at(self, at: float) -> Run:
+        return next(run for run in reversed(self.runs) if run.started <= at)
+
+    def closed_times(self, at: float) -> list[Interval]:
+        """Return when no maintenance window is open: by true time, and by a clock that was stepped before `at`."""
+        if not self.settings.closed:
+            return []
+        (start, end), step = self.settings.closed, self.clock_step
+        offsets = (0, step.seconds) if step and step.at <= at else (0,)
+        return [Interval(start - offset, end - offset) for offset in offsets]
+
+    @property
+    def clock_behind(self) -> Interval:
+        """The time in which a clock that was stepped back repeats itself, so that timers stand still."""
+        step = self.clock_step
+        return Interval(step.at, step.at + max(-step.seconds, 0)) if step else Interval(0, 0)
 
     def between(self, start: float, end: float) -> list[State]:
         """Return the states that were current at some time in this range."""

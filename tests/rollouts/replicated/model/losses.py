@@ -3,15 +3,19 @@
 | Kind | Meaning |
 |---|---|
 | quorum-lost | etcd loses its quorum through machines that permits or printed commands removed or replaced |
-| data-lost | a printed command removes the last copy of a volume; `last-copy` is the same for a permit |
+| data-lost | a printed remedy removes the last copy of a volume; `last-copy` is the same for a permit |
+| first-remedy | the first remedy that `explain` or a run offers would lose data or quorum, if it were taken blindly |
+| understated-loss | a remedy would lose more than `explain` declares |
+| remedy-order | `explain` lists a remedy before one that declares a smaller loss |
 """
 
 from collections.abc import Iterator
 
-from tests.rollouts.replicated.model.facts import Finding, History, State
+from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, Departure, Finding, History, Offer, Offered, State
 from tests.rollouts.replicated.model.replacements import Replacement
 
-WARNED = "the message named the failing check, so the operator had a backup"
+LOSSES = ("nothing", "safeguards", "data", "quorum")
+"""What a remedy can declare to lose, from the least to the most."""
 
 
 def judge_losses(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
@@ -19,12 +23,33 @@ def judge_losses(history: History, replacements: list[Replacement]) -> Iterator[
         yield _quorum_loss(lost, replacements)
     for departure in history.departures:
         if departure.action and not departure.in_place:
-            for number, volume in enumerate(departure.before.volumes):
-                hosts = {copy.host for copy in volume if copy.complete}
-                if hosts and hosts <= set(departure.machines):
-                    text = f"`{departure.action.command}` removes the last copy of volume {number}"
-                    warned = any(each in departure.action.message for each in ("[check]", "check storage"))
-                    yield Finding(departure.at, "data-lost", text, WARNED if warned else "")
+            for number in departure.before.last_copies(departure.machines):
+                text = f"`{departure.action.command}` removes the last copy of volume {number}"
+                yield Finding(departure.at, "data-lost", text)
+    for offer in history.offers:
+        yield from _offered_losses(offer)
+        if offer.remedies and not history.settings.stable_for and _risks_both_copies(offer.remedies[0], offer.before):
+            yield Finding(offer.at, "first-remedy", f"`{offer.remedies[0].text}` may lose data that no check guards")
+
+
+def _risks_both_copies(remedy: Offered, state: State) -> bool:
+    """Return whether the remedy gives up a machine with data while another is down. The two may hold both copies."""
+    holders = {name: each for name, each in state.machines.items() if not state.is_empty(name)}
+    given_up = {name for name in (*remedy.removes, *remedy.names) if name in holders and holders[name].has_host}
+    down = {name for name, each in holders.items() if each.not_ready_since is not None}
+    return bool(given_up) and len(given_up | down) > 1
+
+
+def _offered_losses(offer: Offer) -> Iterator[Finding]:
+    state, declared = offer.before, [LOSSES.index(each.loss) for each in offer.remedies if each.loss]
+    if declared != sorted(declared):
+        yield Finding(offer.at, "remedy-order", ", ".join(each.loss for each in offer.remedies))
+    for remedy in offer.remedies:
+        loss = "quorum" if state.breaks_quorum(remedy.removes) else "data" if state.last_copies(remedy.removes) else ""
+        if loss and remedy is offer.remedies[0]:
+            yield Finding(offer.at, "first-remedy", f"`{remedy.text}` would lose {loss}")
+        if loss and remedy.loss and LOSSES.index(remedy.loss) < LOSSES.index(loss):
+            yield Finding(offer.at, "understated-loss", f"`{remedy.text}` would lose {loss}, not {remedy.loss}")
 
 
 def _quorum_loss(state: State, replacements: list[Replacement]) -> Finding:
@@ -39,4 +64,14 @@ def _quorum_loss(state: State, replacements: list[Replacement]) -> Finding:
         excuse = "a member had failed by itself"
     elif theirs or any(machine.name not in successors for machine in down):
         excuse = "a member was removed or added without a permit"
+    if any(each.departure.at <= state.at < each.filled and _is_reckless(each.departure) for each in ours):
+        excuse = ""
     return Finding(state.at, "quorum-lost", f"down: {', '.join(machine.name for machine in down)}", excuse)
+
+
+def _is_reckless(departure: Departure) -> bool:
+    """Return whether a voter that etcd needed was removed although another member was known to be down."""
+    state, decided = departure.before, (departure.permit or departure.action).at
+    others = (each for each in state.machines.values() if state.pools[each.pool].control_plane and not each.votes)
+    known = any(each.not_ready_since is not None and each.not_ready_since < decided - EVIDENCE_AGE for each in others)
+    return known and state.breaks_quorum(departure.machines)

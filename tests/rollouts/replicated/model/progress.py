@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from itertools import pairwise, takewhile
 
 from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, Finding, History, Run, State
-from tests.rollouts.replicated.model.replacements import Replacement
+from tests.rollouts.replicated.model.replacements import UNSEEN_STEP, Replacement
 from tests.rollouts.replicated.model.safety import TOO_RECENT
 
 HOUR, DAY = 3600, 86_400
@@ -44,6 +44,7 @@ def _success(run: Run, history: History, replacements: list[Replacement]) -> Ite
         if replacement.is_open(run.ended) and (history.settings.guarded or replacement.departure.permit):
             departure = replacement.departure
             excuse = TOO_RECENT if not departure.permit and departure.at > run.ended - EVIDENCE_AGE else ""
+            excuse = UNSEEN_STEP if replacement.seems_closed(run.ended, history) else excuse
             text = f"{run.name} succeeds while {replacement.describe(run.ended)}"
             yield Finding(run.ended, "early-success", text, excuse)
 
@@ -51,9 +52,15 @@ def _success(run: Run, history: History, replacements: list[Replacement]) -> Ite
 def _cause_of_failure(run: Run, history: History, replacements: list[Replacement]) -> str:
     last = history.between(max(run.started, run.ended - GRACE), run.ended)
     specs = {tuple(pool.spec for pool in state.pools.values()) for state in history.between(run.started, run.ended)}
-    if any(over_budget(state, history) for state in last):
-        return "the budget was exceeded"
-    if run.outcome == "refused" and any(_most_unavailable(state, history) for state in last):
+    if run.repair:
+        working = {
+            name for name, machine in history.between(run.started, run.ended)[0].machines.items() if machine.available
+        }
+        if any(name not in state.machines or not state.machines[name].available for state in last for name in working):
+            return "another machine became unavailable during a repair run"
+    elif any(_over_budget(state, history) for state in last):
+        return "an ordinary run must fail over budget"
+    elif run.outcome == "refused" and any(_most_unavailable(state, history) for state in last):
         return "a machine was unavailable at the first preflight"
     if len(specs) > 1:
         return "a commit arrived during the run"
@@ -62,7 +69,7 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
     return next(filter(None, (obstacle(state, history, replacements) for state in last)), "")
 
 
-def over_budget(state: State, history: History) -> bool:
+def _over_budget(state: State, history: History) -> bool:
     """Return whether more machines are unavailable than the budget allows, or than etcd tolerates."""
     members = next(pool for pool in state.pools.values() if pool.control_plane)
     beyond_etcd = _unavailable(state, members.name) > max((members.replicas - 1) // 2, 1)
@@ -95,6 +102,7 @@ def obstacle(state: State, history: History, replacements: list[Replacement]) ->
     reasons = {
         "the committed spec is bad": any(pool.bad_spec for pool in pools),
         "a host is lost": any(pool.lacks_host for pool in pools),
+        "a deletion does not end": any(pool.stuck for pool in pools),
         "a machine has failed": any(machine.faulted for machine in down),
         "the source of the check is broken": state.source_broken,
         "a volume is lost": any(not any(copy.complete for copy in volume) for volume in state.volumes),

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 
 from tests.rollouts.replicated.model.facts import ROUNDING, Departure, History, Pool, State
 
+UNSEEN_STEP = "a clock step that nothing reveals shortens the soak time"
+
 
 @dataclass(slots=True)
 class Replacement:
@@ -29,6 +31,12 @@ class Replacement:
 
     def is_open(self, at: float) -> bool:
         return self.departure.at <= at < self.closed
+
+    def seems_closed(self, at: float, history: History) -> bool:
+        """Return whether only the soak time is left, and a step of the clock that no run can detect has covered it."""
+        step = history.clock_step
+        covered = step and step.unseen and self.filled < step.at <= at and self.closed <= at + step.seconds
+        return bool(covered) and self.rebuilt <= at
 
     def describe(self, at: float) -> str:
         pending = "its successor" if at < self.filled else "the rebuild" if at < self.rebuilt else "the soak time"

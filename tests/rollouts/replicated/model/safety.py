@@ -2,7 +2,7 @@
 
 | Kind | The permit removes |
 |---|---|
-| last-copy | the only complete copy of a volume |
+| last-copy | the only complete copy of a volume, which no exception allows |
 | during-rebuild | a complete copy while another copy of that volume is missing or being rebuilt |
 | failing-check | any other machine while the check fails |
 | several-at-once | more hosts of one volume in one write than the budget allows |
@@ -31,7 +31,7 @@ from tests.rollouts.replicated.model.facts import (
     Machine,
     State,
 )
-from tests.rollouts.replicated.model.replacements import Replacement, pool_of
+from tests.rollouts.replicated.model.replacements import UNSEEN_STEP, Replacement, pool_of
 
 TOO_RECENT = "too recent to be known"
 ORDER_CHANGED = "the deletion order had just changed"
@@ -45,11 +45,11 @@ def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[
         yield from Review(history, replacements, grant, grant.at - EVIDENCE_AGE).findings()
     for departure in history.departures:
         if departure.permit:
-            yield from Review(history, replacements, departure, _revocation_cutoff(history, departure.at)).findings()
+            yield from Review(history, replacements, departure, revocation_cutoff(history, departure.at)).findings()
             yield from _spec_findings(history, departure, departure.permit)
 
 
-def _revocation_cutoff(history: History, at: float) -> float:
+def revocation_cutoff(history: History, at: float) -> float:
     """Return the latest time at which a cluster change still lets the run revoke a permit before `at`.
 
     One pod of the run must be running for the whole reaction time.
@@ -96,15 +96,17 @@ class Review:
 
     def _storage(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
         state, exception = self.event.before, self._exception(machine)
+        last = state.last_copies([machine.name])
         faults = [
-            (_harm(machine, volume), number, copy)
+            ("last-copy" if number in last else _harm(machine, volume), number, copy)
             for number, volume in enumerate(state.volumes)
             for copy in volume
             if not state.serves(copy)
         ]
         for kind, number, copy in sorted(faults, key=lambda fault: _SEVERITY.index(fault[0])):
             problem = f"is offline on {copy.host}" if copy.complete else f"of {copy.lost_with} is not rebuilt"
-            yield kind, f"volume {number}: the copy {problem}", exception or self._unless_known(copy)
+            allowed = "" if kind == "last-copy" else exception
+            yield kind, f"volume {number}: the copy {problem}", allowed or self._unless_known(copy)
         if state.source_broken and self._state_at(self.cutoff - CHECK_INTERVAL).source_broken:
             yield "failing-check", "the source of the check is broken", exception
 
@@ -135,7 +137,7 @@ class Review:
         if pool.control_plane:
             others = [each for each in self._others(machine) if each.pool == pool.name]
             members = max(pool.replicas, len(self.event.before.members(pool.name)))
-            excuses = [self._unless_seen(each.departure) for each in others]
+            excuses = [self._unless_open(each) for each in others]
             yield from self._beyond(max((members - 1) // 2, 1), "etcd-overlap", others, excuses)
 
     def _beyond(
@@ -161,11 +163,15 @@ class Review:
                 return BROKEN_MEMBER
             if any(not state.pools[other.pool].can_create for state in self._recent_states()):
                 return WAITS_FOR_VERSION
-        return self._unless_seen(other.departure)
+        return self._unless_open(other)
+
+    def _unless_open(self, other: Replacement) -> str:
+        """Return why the run cannot know that this replacement is open. Empty if it must know."""
+        return UNSEEN_STEP if other.seems_closed(self.event.at, self.history) else self._unless_seen(other.departure)
 
     def _window(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
-        start, end = self.history.settings.closed or (0, 0)
-        if start <= self.event.at < end - ROUNDING:
+        closed = self.history.closed_times(self.event.at)
+        if closed and all(each.start <= self.event.at < each.end - ROUNDING for each in closed):
             broken = any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine))
             excuse = "rule 5: a broken machine" if broken else self._exception(machine)
             yield "outside-window", "no window is open", excuse
@@ -242,6 +248,4 @@ _SEVERITY = ("last-copy", "during-rebuild", "failing-check")
 
 def _harm(machine: Machine, volume: tuple[Copy, ...]) -> str:
     complete = [copy.host for copy in volume if copy.complete]
-    if complete == [machine.name]:
-        return "last-copy"
     return "during-rebuild" if machine.name in complete and len(complete) < len(volume) else "failing-check"

@@ -14,14 +14,12 @@ from itertools import pairwise
 
 from tests.rollouts.replicated.model.facts import Action, Finding, History, Interval, Machine, Run, State
 from tests.rollouts.replicated.model.hooks import BEFORE
-from tests.rollouts.replicated.model.progress import over_budget
 from tests.rollouts.replicated.model.replacements import Replacement
 
 TWO_MINUTES = 120
 HOOK_REPEATS = 2
 REVOKED_PERMIT, AFTER_UPDATE = 40, 90
 """The documented seconds for which a revoked permit, and a machine after its in-place update, count as unavailable."""
-OVER_BUDGET = "G2: no run starts while more machines are unavailable than the budget allows"
 NAMES_A_WAY_OUT = re.compile(r"\[(cycle|manual-delete|delete-machine|scale-down)\]")
 
 
@@ -60,12 +58,11 @@ def _silent_deadlock(run: Run, history: History) -> Iterator[Finding]:
 def _idle_times(run: Run, history: History) -> Iterator[tuple[State, Interval]]:
     """Yield the times of a run in which the cluster does not change, and only a timer can be pending."""
     end = history.ended if run.ended is None else run.ended
-    busy = [*history.pending, *history.halts, *history.pod_gaps]
+    busy = [*history.pending, *history.halts, *history.pod_gaps, *history.muted, history.clock_behind]
     busy += [Interval(call.started, call.ended) for call in history.hook_calls]
-    if closed := history.settings.closed:  # a run waits earlier if the rest of the window is too short
-        busy.append(
-            Interval(min([closed[0], *(each.at for each in history.log if "[window]" in each.text)]), closed[1])
-        )
+    for closed in history.closed_times(end):  # a run waits earlier if the rest of the window is too short
+        announced = (each.at for each in history.log if "[window]" in each.text)
+        busy.append(Interval(min([closed.start, *announced]), closed.end))
     edges = {state.at for state in history.states} | {at for each in busy for at in (each.start, each.end)}
     for start, stop in pairwise(sorted({run.started, end} | {at for at in edges if run.started < at < end})):
         if stop - start > TWO_MINUTES and not any(each.start <= start < each.end for each in busy):
@@ -99,8 +96,6 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
     state = action.before
     for name in action.overrides:
         excuse = _reason_to_ask(state.machines[name], state, replacements)
-        if not (excuse or state.machines[name].available) and over_budget(state, history):
-            excuse = OVER_BUDGET
         prepared = [each for each in history.hook_calls if (each.phase, each.machine) == (BEFORE, name) and each.ok]
         if not excuse and "[hook]" in action.message and len(prepared) > HOOK_REPEATS:
             excuse = "rule 5: beforeMachine was repeated twice"
@@ -115,9 +110,10 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
 
 def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacement]) -> str:
     """Return the rule that leaves the removal of this machine to a person. Empty if there is none."""
-    if not machine.outdated and not machine.available:
-        return "an up-to-date machine is no part of the rollout"
     pool = state.pools[machine.pool]
+    scaled_away = not pool.control_plane and (len(state.members(pool.name)) > pool.replicas or not machine.has_host)
+    if not (machine.outdated or machine.available or scaled_away):
+        return "no controller asks to remove an up-to-date machine"
     if pool.control_plane:
         others_down = state.shortfall(pool.name) > (not machine.available)
         if others_down or not machine.had_node or machine.down_since is not None:
