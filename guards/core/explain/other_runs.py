@@ -11,7 +11,7 @@ from guards.core.gate.machines.health import DOWN_AFTER, is_down, never_had_a_no
 from guards.core.gate.machines.order import living, pools_in_order
 from guards.core.gate.machines.removals import is_empty
 from guards.core.gate.plan import all_holds, plan
-from guards.core.model import Machine, Pool
+from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll, allowed, is_available, is_hidden
 from guards.core.wording import names
 from guards.parameters import SCOPES, BudgetScope, Scope
@@ -51,46 +51,69 @@ class Attempt:
     pool: Pool
     targets: tuple[Machine, ...]
     scales_down: bool = False
+    outdates: bool = False
+    """Whether a commit first makes every machine outdated, since one that is up to date and down blocks the others."""
     marks: bool = False
 
 
 def repair_runs(poll: Poll) -> Iterator[Remedy]:
     """Yield the repair runs that would get a permit, each with the steps that it needs first."""
     base = next_run(poll, repair=True, repair_after=DOWN_AFTER)
-    attempts = (
-        each for pool in pools_in_order(base) for each in _attempts(base, pool, poll.parameters.repair_machines)
-    )
-    working = (next((way for way in (each, replace(each, marks=True)) if _works(base, way)), None) for each in attempts)
-    offers = (_offer(base, each) for each in working if each)
-    yield from islice(offers, MOST_OFFERS)
+    named = poll.parameters.repair_machines
+    attempts = (each for pool in pools_in_order(base) for each in _attempts(base, pool, named))
+    yield from (_offer(base, each) for each in islice(attempts, MOST_OFFERS))
 
 
 def _attempts(poll: Poll, pool: Pool, named: Sequence[str]) -> Iterator[Attempt]:
-    machines = living(poll.snapshot.machines_in(pool))
-    down = [m for m in machines if is_down(m, poll) and not m.leaving]
-    shrinks = len(machines) > pool.replicas
-    empty = tuple(m for m in down if is_empty(poll, m) and (m.outdated or shrinks))
-    with_data = [m for m in down if not is_empty(poll, m)]
-    chosen = [m for m in with_data if m.name in named] or [m for m in with_data if m.goes_first and shrinks]
-    # A scale-down gives up a host, so the operator must choose which.
-    groups = [chosen] if chosen else [[m] for m in with_data[:2]] if shrinks else [[m for m in with_data if m.outdated]]
-    yield from (Attempt(pool, tuple(group)) for group in (empty, *groups) if group)
-    gated = holds_scale_down(poll.snapshot, pool) or all(each.replicas < pool.replicas for each in pool.sets)
-    if pool.scope is Scope.WORKERS and len(machines) == pool.replicas and gated:
-        if empty and not _works(poll, Attempt(pool, empty, marks=True)):
-            yield Attempt(pool, empty, scales_down=True)
-        yield from (Attempt(pool, (m,), scales_down=True) for m in (chosen or with_data)[:2] if m.kubelet_silent)
+    """Yield the attempts that work. Those that need a commit to the template are a second choice."""
+    down = [m for m in living(poll.snapshot.machines_in(pool)) if is_down(m, poll) and not m.leaving]
+    blocked = any(each.outdated and each.replicas for each in pool.sets) and not all(m.outdated for m in down)
+    for outdates in (False, True) if blocked else (False,):
+        ideas = (replace(each, outdates=outdates) for each in _ideas(poll, pool, down, named, outdates=outdates))
+        ways = (next((way for way in (each, replace(each, marks=True)) if _works(poll, way)), None) for each in ideas)
+        if found := [each for each in ways if each]:
+            # Scaling an empty worker away is only a means to have it removed.
+            direct = any(not each.scales_down and is_empty(poll, each.targets[0]) for each in found)
+            yield from (e for e in found if not (direct and e.scales_down and _is_reusable(poll, e.targets[0])))
+            return
+
+
+def _is_reusable(poll: Poll, machine: Machine) -> bool:
+    return is_empty(poll, machine) and machine.has_host
+
+
+def _ideas(poll: Poll, pool: Pool, down: list[Machine], named: Sequence[str], *, outdates: bool) -> Iterator[Attempt]:
+    surplus = len(living(poll.snapshot.machines_in(pool))) - pool.replicas
+    empty = tuple(m for m in down if is_empty(poll, m))
+    with_data = sorted((m for m in down if m not in empty), key=lambda m: (m.name not in named, not m.goes_first))
+    if surplus > 0:  # a scale-down gives up a host, so the operator must choose which
+        chosen = tuple(m for m in with_data if m.name in named) or tuple(m for m in with_data if m.goes_first)
+        groups = [empty, chosen, *((m,) for m in with_data[:MOST_OFFERS] if (m,) != chosen)]
+        yield from (Attempt(pool, group) for group in groups if group)
+        return
+    replaceable = tuple(m for m in with_data if m.outdated or outdates or pool.scope is Scope.CONTROL_PLANE)
+    chosen = tuple(m for m in replaceable if m.name in named) or replaceable
+    yield from (Attempt(pool, group) for group in (tuple(m for m in empty if m.outdated), chosen) if group)
+    # Otherwise Cluster API would scale down at once, without a permit.
+    gated = holds_scale_down(poll.snapshot, pool) or all(s.outdated or s.replicas < pool.replicas for s in pool.sets)
+    if pool.scope is Scope.WORKERS and surplus == 0 and gated:
+        lost = ((m,) for m in with_data[:MOST_OFFERS] if m.kubelet_silent)
+        yield from (Attempt(pool, group, scales_down=True) for group in (empty, *lost) if group)
 
 
 def _prepared(poll: Poll, attempt: Attempt) -> tuple[Poll, Pool]:
     """Return the poll and the pool as they would be after the attempt's steps."""
     snapshot, pool = poll.snapshot, replace(attempt.pool, replicas=attempt.pool.replicas - attempt.scales_down)
     targets = [m.name for m in attempt.targets]
+    own = {m.uid: m for m in snapshot.machines_in(pool)}
     if attempt.marks:
-        own = {m.uid for m in snapshot.machines_in(pool)}
-        machines = (replace(m, goes_first=m.name in targets) if m.uid in own else m for m in snapshot.machines)
-        snapshot = replace(snapshot, machines=tuple(machines))
+        own = {uid: replace(m, goes_first=m.name in targets) for uid, m in own.items()}
         pool = replace(pool, removal_order=tuple(sorted(pool.removal_order, key=lambda name: name not in targets)))
+    if attempt.outdates:
+        own = {uid: replace(m, outdated=("a new template",)) for uid, m in own.items()}
+        new = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
+        pool = replace(pool, sets=(*(replace(each, outdated=True) for each in pool.sets), new))
+    snapshot = replace(snapshot, machines=tuple(own.get(m.uid, m) for m in snapshot.machines))
     snapshot = replace(snapshot, pools=tuple(pool if each.uid == pool.uid else each for each in snapshot.pools))
     poll = replace(poll, snapshot=snapshot)
     named = tuple(m.name for m in attempt.targets if why_named(poll, pool, m))
@@ -116,8 +139,11 @@ def _offer(poll: Poll, attempt: Attempt) -> Remedy:
     what = f"remove one of {names(targets)}" if shrinks and targets[1:] else ""
     what = what or f"{'remove' if shrinks else 'replace'} {names(targets)}"
     steps = [(f"make {names(targets)} go first", _marks(poll, attempt))] if attempt.marks else []
+    if attempt.outdates:
+        commit = f"change the template of {pool} in git, or set its rollout.after"
+        steps.append((f"{commit}, so that all its machines are outdated", [""]))
     if attempt.scales_down:
-        why = " for now, so that Cluster API removes a machine" if is_empty(poll, targets[0]) else ""
+        why = " for now, so that Cluster API removes a machine" if _is_reusable(poll, targets[0]) else ""
         steps.append((f"set replicas of {pool} to {pool.replicas} in git{why}", [""]))
     run = f"start a repair run to {what}" + (", which never held data" if unused else "")
     steps.append((run, [commands.submit(after)]))
@@ -129,7 +155,7 @@ def _offer(poll: Poll, attempt: Attempt) -> Remedy:
 def _condition(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
     """Return what the operator must know to be true, as the start of a sentence."""
     target = attempt.targets[0]
-    if attempt.scales_down and not is_empty(poll, target):
+    if attempt.scales_down and not _is_reusable(poll, target):
         return f"if the host of {target.name} is lost{' and its data exists elsewhere' if named else ''}, "
     return f"if the data of {', '.join(named)} exists elsewhere, " if named else ""
 

@@ -29,6 +29,7 @@ SETTLED = 100
 UNDO = "revert or correct a commit"
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
+NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
 WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
 
@@ -177,6 +178,7 @@ class Operator:
         """Yield each command. A remedy that scales a pool or gives something up is taken whole or not at all."""
         commands = commands_in(message)
         whole = [each for each in remedies_in(message) if SCALE.search(each) and "scale down after" not in each]
+        whole += filter(NEW_TEMPLATE.search, remedies_in(message))
         whole += [each.remedy for each in commands if each.rank in (Rank.REPAIR, Rank.NAME)]
         for text in dict.fromkeys(whole):
             ranks = (each.rank for each in commands if each.remedy == text and each.rank is not Rank.RUN)
@@ -218,10 +220,7 @@ class Operator:
             return
         steps = [f"if the host of {machine.name} is lost"]
         several = sum(not each.server for each in members) > 1 or cluster.down_now("workers") > 1
-        if several:
-            steps.append(f"kubectl -n default annotate machine {machine.name} {DELETE_MACHINE}=true")
-        else:
-            steps += [each.command for each in commands_in(self._explain()) if each.marked == (machine.name,)][:1]
+        steps.append(f"kubectl -n default annotate machine {machine.name} {DELETE_MACHINE}=true")
         if len(members) <= pool.replicas and cluster.accepts(pool, pool.replicas - 1):
             steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
         elif not several:
@@ -271,6 +270,9 @@ class Operator:
         runs = [each for each in commands if each.rank in (Rank.RUN, Rank.NAME)]
         for printed in (each for each in commands if each not in runs):
             self.typist.type(printed)
+        if outdated := NEW_TEMPLATE.search(remedy):
+            self._repository.commit(outdated[1])
+            self._did(f"commits a new template to {outdated[1]}")
         if scale:
             self._recorder.ordered[pool.name] = Action(cluster.seconds, self._history.states[-1], scale[0], message)
             self._scale(pool, replicas)

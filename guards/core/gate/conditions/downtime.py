@@ -63,7 +63,7 @@ def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     if unsure := {m: left for m in machines if (left := left_to_watch(poll, m))}:
         yield Wait(
             "downtime",
-            f"confirming that {names(list(unsure))} stays down",
+            f"confirming that {names(list(unsure))} {'stays' if len(unsure) == 1 else 'stay'} down",
             f"a run must see that for {format_duration(_watch(poll))}, in case a clock was stepped",
             poll.snapshot.server_time + max(unsure.values()),
         )

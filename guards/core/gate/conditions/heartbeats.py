@@ -35,7 +35,9 @@ def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
 
 
 def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
-    """Return the waits for heartbeats that keep a step from succeeding."""
+    """Return the waits for heartbeats that keep a step from succeeding. A repair run claims no healthy cluster."""
+    if poll.parameters.repair:
+        return ()
     if poll.memory.observes:
         return tuple(each for each in poll.memory.waits if each.rule == "heartbeat" and not each.before)
     return tuple(_waits(poll, None))

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queue
-from guards.core.gate.machines.accounting import members
 from guards.core.gate.machines.damage import candidates, damage, down_with_data, in_flight, last_copies
 from guards.core.gate.machines.emptiness import never_booted
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
+from guards.core.gate.machines.requests import requested
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
@@ -40,7 +40,7 @@ def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
     """Keep an ordinary run from removing a machine that a repair run would remove only by name."""
     suspects = poll.memory.last_copies
     for machine in (m for m in could_go(poll, pool, removal) if m.uid in suspects and not is_available(m)):
-        repair = commands.cli(poll, "submit", f"--repair --machine {machine.name}")
+        repair = commands.repair(poll, machine.name)
         remedies = (
             inspection(f"repair {machine.name}", commands.describe_machines(poll, machine)),
             new_run(
@@ -83,28 +83,20 @@ def _not_requested(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding
 
 
 def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the unavailable machines that keep the controller from requesting this removal.
-
-    It lowers a MachineSet that has no available machine as far as `maxUnavailable` allows, which the up-to-date
-    machines use too. Otherwise it lowers only the oldest set that has an unavailable machine, and only if the
-    up-to-date set has none. Source: machinedeployment_rollout_rollingupdate.go in Cluster API 1.14.
-    """
+    """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does."""
     own = next(each for each in pool.sets if each.uid == removal.permit.uid)
-    if not (own.outdated and removal.is_repair):
+    if not own.outdated or own.uid in requested(poll.snapshot, pool):
         return []
-    down = [m for m in living(poll.snapshot.machines_in(pool)) if not is_available(m)]
-    current = [m for m in down if not m.outdated]
-    surplus = sum(each.replicas for each in pool.sets) - pool.replicas
-    if len(current) <= surplus and not any(map(is_available, members(poll.snapshot, pool, own))):
-        return []
-    older = {each.uid for each in pool.sets[: pool.sets.index(own)]}
-    return current or [m for m in down if m.machine_set in older]
+    down = [m for m in living(poll.snapshot.machines_in(pool)) if not is_available(m) and m.machine_set != own.uid]
+    return [m for m in down if not m.outdated] or down
 
 
 def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold unless every machine that the controller could pick may go now."""
     found, first = candidates(poll, pool, removal), next_to_go(poll, pool, removal)
-    if not first:
+    if not found:
+        yield Finding("repair", "a repair run removes no available machine")
+    elif not first:
         reason = why_named(poll, pool, found[0])
         yield Finding(
             "repair", f"{names(found)} may go only if you name {'it' if len(found) == 1 else 'them'}: {reason}"

@@ -57,8 +57,8 @@ def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that this removal takes, or would take if they were annotated."""
     down = (m for m in poll.snapshot.machines_in(pool) if not (is_available(m) or is_departing(m)))
     found = [m for m in down if m.uid in damage(poll) or is_empty(poll, m)]
-    if pool.scope is Scope.WORKERS:  # an annotation can also make the controller turn to another old MachineSet
-        found = [m for m in found if m.machine_set == removal.permit.uid or (m.outdated and not removal.is_repair)]
+    if pool.scope is Scope.WORKERS:
+        found = [m for m in found if m.machine_set == removal.permit.uid]
     return list(by_priority(poll.snapshot, pool, found))
 
 

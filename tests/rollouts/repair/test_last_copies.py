@@ -1,0 +1,75 @@
+"""A machine that may hold the last copy needs a name, however it came to hold it. No check guards these clusters."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.rollouts.repair.outage import Outage
+from tests.support.simulator import extra_faults
+
+
+def one_of_two_is_replaced() -> Outage:
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.fail("a-1", "a-2")
+    world.mark("a-1")
+    world.repair("a-1").refused("repair")
+    assert world.removed == ["a-1"]
+    return world
+
+
+@pytest.mark.parametrize("flags", [["--acknowledge"], ["--repair"], ["--repair", "--machine a-1"]], ids=" ".join)
+def test_no_later_run_removes_the_machine_that_was_not_named(flags):
+    world = one_of_two_is_replaced()
+    world.run(*flags).refused("repair")
+    assert world.removed == ["a-1"]
+
+
+def test_explain_labels_every_run_that_would_remove_it_as_a_loss_of_data():
+    runs = [each for each in one_of_two_is_replaced().remedies() if " submit " in each.text]
+    assert {(each.loss, "--machine a-2" in each.text) for each in runs} == {("data", True)}
+
+
+def test_it_goes_once_it_is_named():
+    world = one_of_two_is_replaced()
+    assert world.repair("a-2").exit == 0
+    assert world.removed == ["a-1", "a-2"]
+
+
+def test_it_needs_no_name_once_it_has_recovered():
+    world = one_of_two_is_replaced()
+    extra_faults.recover(world.cluster, "a-2")
+    world.cluster.advance(60)
+    world.run("--acknowledge").succeeded()
+    assert sorted(world.removed) == ["a-1", "a-2", "a-3"]
+
+
+def test_scale_down_of_another_pool_during_the_repair_run_makes_the_machine_need_a_name():
+    world = Outage({"a": 2, "b": 2})
+    world.git.commit("a")
+    world.fail("a-1", seconds=60)
+    world.cluster.after(120, world.cluster.change, "b", replicas=1)
+    world.repair().refused("repair")
+    assert "a-1" not in world.permitted
+
+
+@pytest.mark.parametrize("fault", [extra_faults.pressure, faults.break_infrastructure])
+def test_worker_whose_node_has_served_is_not_empty_although_its_machine_was_never_available(fault):
+    world = Outage({"a": 2, "b": 0})
+    cluster = world.cluster
+    cluster.advance(100)
+    cluster.once(lambda: (machine := cluster.machine("b-1")) and machine.node, lambda: fault(cluster, "b-1"))
+    cluster.scale("b", 1)
+    cluster.advance(3600)
+    world.git.commit("b")
+    world.fail("a-1", "b-1", seconds=60)
+    world.repair().refused("repair")
+    assert world.permitted == []
+
+
+def test_empty_workers_of_two_pools_go_one_after_the_other():
+    world = Outage({"a": 0, "b": 0})
+    world.add_unbootable("a", 1)
+    world.add_unbootable("b", 1)
+    run = world.repair()
+    assert (run.exit, world.removed) == (0, ["a-1", "b-1"])
+    assert run.log.index("b-1 is held: waiting for a-2") < run.log.index("granted: MachineSet b-")
