@@ -70,7 +70,7 @@ def test_three_lost_hosts_are_scaled_away_under_strict(new_lab: NewLab, settings
     lost = lab.machines(WEB)[-3:]
     for machine in lost:
         lab.set_node(machine, "off")
-    wait_for_lab("the Nodes to be reported", lambda: len(lab.seen.down) == 3)
+    wait_for_lab("the Nodes to be reported", lambda: lab.seen.down == 3)
     Event().wait(35)
 
     run = lab.submit("workers")
