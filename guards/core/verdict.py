@@ -6,14 +6,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Annotated, Literal
-
-from pydantic import GetPydanticSchema
 
 from guards.exits import Exit
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, by_loss
-from guards.shared.rules import RuleId
+from guards.shared.rules import RuleId, StoredRuleId
 from guards.shared.suspension import RULE_KEY
 from guards.shared.text import cut, printable
 
@@ -37,8 +34,8 @@ class Decision(StrEnum):
 class Finding:
     """What a rule reports: a cause, and what can be done about it. Field names are stored: never rename one."""
 
-    rule: Annotated[RuleId | Literal[""], GetPydanticSchema(lambda _, schema_of: schema_of(str))]
-    """The rule's ID, such as "G2", or empty for a cause such as a timeout. A stored one may be of a later release."""
+    rule: StoredRuleId
+    """The rule's ID, such as "G2", or empty for a cause such as a timeout."""
     text: str
     """The cause. It contains no command and no instruction."""
     subject: str = ""

@@ -1,6 +1,8 @@
 """Every rule that a message can name. `python -m workflows.reference` copies the definitions into the docs."""
 
-from typing import Literal
+from typing import Annotated, Literal
+
+from pydantic import GetPydanticSchema
 
 RuleId = Literal[
     "G1", "G2", "G3", "G4", "G5", "G6", "max-surge", "max-unavailable", "strategy", "control-plane-size", "has-pools",
@@ -24,6 +26,9 @@ RuleId = Literal[
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
+
+StoredRuleId = Annotated[RuleId | Literal[""], GetPydanticSchema(lambda _, schema_of: schema_of(str))]
+"""A rule's ID or an empty string. Any text is read, because a later release may have stored it."""
 
 GUARDS = {
     "G1": (

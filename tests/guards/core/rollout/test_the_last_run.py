@@ -97,7 +97,8 @@ def test_preflight_reports_both_that_the_last_run_failed_and_that_another_run_ho
 
 def too_soon(seen: Snapshot, waited: float) -> bool:
     poll = Poll(seen, RunState(started_at=NOON - timedelta(seconds=waited)), parameters())
-    return refused_too_soon(poll, LeaseState()) is not None
+    awaited = refused_too_soon(poll, LeaseState())
+    return awaited is not None and "to report the status" in awaited.text
 
 
 def test_preflight_waits_up_to_a_minute_if_a_machines_reported_status_is_stale() -> None:
