@@ -36,11 +36,19 @@ class ArgoCd:
         found = self.management.list("applications", NAMESPACE)
         return {each["metadata"]["name"]: each.get("status", {}) for each in found}
 
-    def sync(self, revision: str) -> None:
-        """Ask Argo CD to refresh, as a git webhook does, and wait until every Application has synced this revision."""
+    def refresh(self) -> None:
+        """Ask Argo CD to look at git, as a webhook does."""
         refresh = {"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}
         for name in self.statuses():
             self.management.patch("applications", name, refresh, NAMESPACE)
+
+    def operation(self, name: str) -> Object:
+        """Return the state of an Application's current or last sync."""
+        return dict(self.statuses()[name].get("operationState", {}))
+
+    def sync(self, revision: str) -> None:
+        """Refresh, and wait until every Application has synced this revision."""
+        self.refresh()
 
         def synced(status: Object) -> bool:
             sync, phase = status.get("sync", {}), status.get("operationState", {}).get("phase")

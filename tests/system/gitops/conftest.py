@@ -1,23 +1,24 @@
-"""One repository and one workload cluster for all tests. Each test leaves the cluster up to date and the gate closed.
+"""Under Argo CD, a module's tests share one repository and one workload cluster, and leave the gate closed.
 
 A management cluster that is already running is reused and left running. CAPI_ROLLOUT_KEEP=1 keeps a new one too.
 """
 
 import os
 import secrets
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 
-from ci.cluster import lifecycle, pods
-from ci.cluster.settings import KUBECONFIG
+from ci.cluster import lifecycle, network, pods
+from ci.cluster.settings import KUBECONFIG, pins
 from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, Lab
 from tests.system.cluster.management import TALOS_LAB, Management
 from tests.system.gitops import provision
 from tests.system.gitops.argocd import ArgoCd
+from tests.system.gitops.flux import Flux, reconciling
 from tests.system.gitops.installation import Installation
 from tests.system.gitops.repository import Repository, install_wheel
 
@@ -41,10 +42,16 @@ def management(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Management]
 
 
 @pytest.fixture(scope="session")
-def repository(management: Management, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Repository]:
+def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install_wheel(tmp_path_factory.mktemp("wheel"))
+
+
+@pytest.fixture(scope="module")
+def repository(
+    management: Management, programs: Path, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Repository]:
     namespace = f"gitops-{secrets.token_hex(3)}"
-    programs = install_wheel(tmp_path_factory.mktemp("wheel"))
-    created = Repository(management.folder, programs, provision.config(namespace, management.image))
+    created = Repository(tmp_path_factory.mktemp("repository"), programs, provision.config(namespace, management.image))
     try:
         provision.install(management, created, namespace)
         yield created
@@ -62,3 +69,14 @@ def site(management: Management, repository: Repository) -> Iterator[Installatio
         lab = Lab(management, namespace, repository.path / "rollout.yaml", {}, judge)
         yield Installation(repository, argocd, lab)
         print(*lab.evidence(), *argocd.evidence(), sep="\n")
+
+
+@pytest.fixture
+def flux(go_module: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Flux]:
+    module = go_module(f"github.com/fluxcd/kustomize-controller@{pins()['GITOPS_KUSTOMIZE_CONTROLLER_VERSION']}")
+    with running("capi", tmp_path_factory.mktemp("site")) as management, ExitStack() as stack:
+        stack.enter_context(network.inside())
+        namespace = f"flux-{secrets.token_hex(3)}"
+        management.kubectl("create", "namespace", namespace)
+        stack.callback(provision.uninstall, management, namespace, "workflows,clusters")
+        yield stack.enter_context(reconciling(management, namespace, module, tmp_path_factory.mktemp("flux")))

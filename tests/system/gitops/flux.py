@@ -41,11 +41,21 @@ class Flux:
         statuses = (each["status"] for each in self.management.list("kustomizations", self.namespace))
         return [row["reason"] for each in statuses for row in each.get("conditions", []) if row["type"] == "Ready"]
 
-    def reconcile(self, name: str) -> None:
-        """Request a reconciliation as `flux reconcile` does, and wait until the latest commit is applied."""
+    def message(self, name: str) -> str:
+        """Return the message of a Kustomization's Ready condition."""
+        conditions = self.management.get("kustomizations", name, self.namespace)["status"].get("conditions", [])
+        return "".join(each["message"] for each in conditions if each["type"] == "Ready")
+
+    def request(self, name: str) -> str:
+        """Request a reconciliation as `flux reconcile` does, and return the request's token."""
         token = secrets.token_hex(4)
         request = {"metadata": {"annotations": {"reconcile.fluxcd.io/requestedAt": token}}}
         self.management.patch("kustomizations", name, request, self.namespace)
+        return token
+
+    def reconcile(self, name: str) -> None:
+        """Request a reconciliation, and wait until the latest commit is applied."""
+        token = self.request(name)
         source = self.management.get("gitrepositories", "flux-system", self.namespace)
         wanted = {"lastHandledReconcileAt": token, "lastAppliedRevision": source["status"]["artifact"]["revision"]}
 

@@ -1,18 +1,25 @@
-"""Fill a new GitOps repository, and let Argo CD create the orchestrator and a Talos cluster from it."""
+"""Fill a new GitOps repository, and let Argo CD or Flux create the orchestrator and a Talos cluster from it."""
 
+import json
 from pathlib import Path
+from threading import Event
 
 import yaml
 
 from ci.cluster import gitops
 from ci.cluster.lab import manifest
+from tests.support.export.examples import EXAMPLES
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB
 from tests.system.cluster.gate.verdict import is_available
 from tests.system.cluster.labs import without_surplus
 from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.system.gitops.argocd import ArgoCd
+from tests.system.gitops.flux import Flux
 from tests.system.gitops.installation import REPLICAS
 from tests.system.gitops.repository import Repository
+
+SHARED_CRD = "kind: any\nmetadata: {name: any, annotations: {kustomize.toolkit.fluxcd.io/ssa: IfNotPresent}}"
+"""A patch that keeps Flux from changing or adopting an existing RolloutPermit CRD, which other tests use."""
 
 
 def config(namespace: str, image: str) -> Object:
@@ -56,6 +63,27 @@ def install(management: Management, repository: Repository, namespace: str) -> N
     argocd.wait_healthy()
 
 
+def install_with_flux(flux: Flux, site: Path) -> None:
+    """Install the exported manifests through Flux.
+
+    The Kustomization that the others depend on is created last, to prove that they wait for it.
+    """
+    management, namespace = flux.management, flux.namespace
+    add_own_files(site.parent / "overlay/management", namespace)
+    management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
+    flux.publish(site.parent)
+    example = EXAMPLES["Flux"].replace("namespace: flux-system", f"namespace: {namespace}").replace("homelab", CLUSTER)
+    template, gate, cluster = yaml.safe_load_all(example)
+    gate["spec"]["patches"] = [{"target": {"kind": "CustomResourceDefinition"}, "patch": SHARED_CRD}]
+    management.apply(yaml.safe_dump_all([cluster, gate]))
+    wait_for("both to wait", lambda: flux.reasons() == ["DependencyNotReady"] * 2)
+    management.apply(json.dumps(template))
+    wait_for("all to be Ready", lambda: flux.reasons() == ["ReconciliationSucceeded"] * 3)
+    kinds = "workflowtemplates", "rolloutpermits", "taloscontrolplanes"
+    created = [management.list(kind, namespace)[0]["metadata"]["creationTimestamp"] for kind in kinds]
+    assert created == sorted(created)
+
+
 def add_own_files(overlay: Path, namespace: str) -> None:
     """Write the manifests that `export` leaves to the user: Namespace, EventBus, Cluster and infrastructure."""
     metadata = {"name": namespace, "labels": {"app.kubernetes.io/part-of": "platform"}}
@@ -95,13 +123,19 @@ def _wait_idle(management: Management, namespace: str) -> None:
     wait_for("the run for the new control plane to end", idle, 180, 2)
 
 
+def admission_objects(management: Management, namespace: str) -> list[str]:
+    """Return the bindings and the policies of a namespace's gate and protection, as KIND/NAME."""
+    found = management.kubectl("get", "validatingadmissionpolicybindings,validatingadmissionpolicies", "-o", "name")
+    return [each for each in found.split() if namespace in each]
+
+
 def uninstall(management: Management, namespace: str, kinds: str) -> None:
-    """Delete the gate's admission policy, the objects of `kinds`, then the namespace.
+    """Delete the gate's admission policies, the objects of `kinds`, then the namespace.
 
     The RolloutPermit CRD stays, because other tests share it.
     """
-    policy = f"capi-rollout-gate.{namespace}"
-    gate = f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"
-    management.kubectl("delete", *gate, "--ignore-not-found")
+    if left := admission_objects(management, namespace):
+        management.kubectl("delete", *left, "--ignore-not-found")
+        Event().wait(3)  # for admission's cache
     management.kubectl("-n", namespace, "delete", kinds, "--all", "--timeout=300s")
     management.kubectl("delete", "namespace", namespace, "--ignore-not-found", "--wait=false")

@@ -1,24 +1,16 @@
 """The real kustomize-controller applies an export in enforce mode with the Kustomizations of docs/gitops.md."""
 
 import json
-import secrets
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-import yaml
 
-from ci.cluster import network
-from ci.cluster.settings import pins
-from tests.support.export.examples import EXAMPLES
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
 from tests.system.cluster.management import Object, wait_for
 from tests.system.gitops import provision
-from tests.system.gitops.conftest import running
-from tests.system.gitops.flux import Flux, reconciling
+from tests.system.gitops.flux import Flux
 from tests.system.gitops.installation import PERMIT
 from workflows import export
 from workflows.site import load
@@ -26,45 +18,11 @@ from workflows.site import load
 pytestmark = pytest.mark.gitops
 
 PAUSED = "cluster.x-k8s.io/paused"
-SHARED_CRD = "kind: any\nmetadata: {name: any, annotations: {kustomize.toolkit.fluxcd.io/ssa: IfNotPresent}}"
-"""A patch that keeps Flux from changing or adopting an existing RolloutPermit CRD, which other tests use."""
-
-
-@pytest.fixture
-def flux(go_module: Callable[[str], Path], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Flux]:
-    module = go_module(f"github.com/fluxcd/kustomize-controller@{pins()['GITOPS_KUSTOMIZE_CONTROLLER_VERSION']}")
-    with running("capi", tmp_path_factory.mktemp("site")) as management, ExitStack() as stack:
-        stack.enter_context(network.inside())
-        namespace = f"flux-{secrets.token_hex(3)}"
-        management.kubectl("create", "namespace", namespace)
-        stack.callback(provision.uninstall, management, namespace, "workflows,clusters")
-        yield stack.enter_context(reconciling(management, namespace, module, tmp_path_factory.mktemp("flux")))
 
 
 def write(site: Path, config: Object) -> None:
     site.write_text(json.dumps(config))
     export(load(site), site.parent)
-
-
-def install(flux: Flux, site: Path) -> None:
-    """Install the exported manifests through Flux.
-
-    The Kustomization that the others depend on is created last, to prove that they wait for it.
-    """
-    management, namespace = flux.management, flux.namespace
-    provision.add_own_files(site.parent / "overlay/management", namespace)
-    management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
-    flux.publish(site.parent)
-    example = EXAMPLES["Flux"].replace("namespace: flux-system", f"namespace: {namespace}").replace("homelab", CLUSTER)
-    template, gate, cluster = yaml.safe_load_all(example)
-    gate["spec"]["patches"] = [{"target": {"kind": "CustomResourceDefinition"}, "patch": SHARED_CRD}]
-    management.apply(yaml.safe_dump_all([cluster, gate]))
-    wait_for("both to wait", lambda: flux.reasons() == ["DependencyNotReady"] * 2)
-    management.apply(json.dumps(template))
-    wait_for("all to be Ready", lambda: flux.reasons() == ["ReconciliationSucceeded"] * 3)
-    kinds = "workflowtemplates", "rolloutpermits", "taloscontrolplanes"
-    created = [management.list(kind, namespace)[0]["metadata"]["creationTimestamp"] for kind in kinds]
-    assert created == sorted(created)
 
 
 def correct_drift(flux: Flux, kustomization: str, kind: str, name: str) -> Object:
@@ -81,7 +39,7 @@ def test_enforce_mode_works_under_flux_from_installation_to_pruning(flux: Flux, 
     management, namespace, site = flux.management, flux.namespace, tmp_path / "rollout.yaml"
     config = provision.config(namespace, management.image) | {"events": {"enabled": False}}
     write(site, config)
-    install(flux, site)
+    provision.install_with_flux(flux, site)
 
     def is_paused() -> bool:
         corrected = correct_drift(flux, CLUSTER, "machinedeployments", WEB)
