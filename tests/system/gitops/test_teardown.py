@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from threading import Event
 
 import pytest
 import yaml
@@ -69,6 +70,7 @@ def is_refused(repository: Repository) -> list[bool]:
 @contextmanager
 def removing_no_machine(lab: Lab) -> Iterator[None]:
     yield
+    Event().wait(3)  # admission keeps a pruned binding in its cache for a moment
     lab.assert_held(10)
     assert (lab.seen.departures, len(lab.seen.machines)) == ([], sum(REPLICAS.values()))
     assert lab.management.get("namespaces", lab.namespace, "")["status"]["phase"] == "Active"
