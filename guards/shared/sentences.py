@@ -113,7 +113,7 @@ def _fitted(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
             parts.pop()
         parts += [_MORE] if parts else []
     advice = "".join(parts)
-    return cut(cause, limit - _size(advice)) + advice
+    return cut(cause.removesuffix(".") if advice else cause, limit - _size(advice)) + advice
 
 
 def _advice(groups: Sequence[Sequence[Remedy]], show: Callable[[str], str]) -> Iterator[str]:

@@ -105,7 +105,8 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
 
 
 def _flag(knob: ParameterSpec) -> inspect.Parameter:
-    text = f"{knob.help} [default: {_OWN_DEFAULT.get(knob.name, knob.default or 'empty')}]"
+    again = " The flag can be repeated." if knob.name in _REPEATABLE else ""
+    text = f"{knob.help}{again} [default: {_OWN_DEFAULT.get(knob.name, knob.default or 'empty')}]"
     kind: Any = list[str] | None if knob.name in _REPEATABLE else str | None
     if knob.default in ("true", "false"):
         kind = bool | None

@@ -5,11 +5,14 @@ from dataclasses import dataclass, replace
 from itertools import islice
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.checks import checks_of
 from guards.core.gate.conditions.repairs import why_named
 from guards.core.gate.machines.accounting import holds_scale_down, unavailable
+from guards.core.gate.machines.damage import down_with_data
 from guards.core.gate.machines.health import DOWN_AFTER, is_down, never_had_a_node
 from guards.core.gate.machines.order import living, pools_in_order
 from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.machines.roster import key_of
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll, allowed, is_available, is_hidden
@@ -116,7 +119,7 @@ def _prepared(poll: Poll, attempt: Attempt) -> tuple[Poll, Pool]:
     snapshot = replace(snapshot, machines=tuple(own.get(m.uid, m) for m in snapshot.machines))
     snapshot = replace(snapshot, pools=tuple(pool if each.uid == pool.uid else each for each in snapshot.pools))
     poll = replace(poll, snapshot=snapshot)
-    named = tuple(m.name for m in attempt.targets if why_named(poll, pool, m))
+    named = tuple(m.name for m in attempt.targets if why_named(poll, m))
     return replace(poll, parameters=poll.parameters.model_copy(update={"repair_machines": named})), pool
 
 
@@ -144,6 +147,9 @@ def _offer(poll: Poll, attempt: Attempt) -> Remedy:
         steps.append((f"{commit}, so that all its machines are outdated", [""]))
     if attempt.scales_down:
         why = " for now, so that Cluster API removes a machine" if _is_reusable(poll, targets[0]) else ""
+        left = [m for m in down_with_data(poll) if m not in targets]
+        if named and left and not holds_scale_down(poll.snapshot, pool):
+            why = f", which may need no permit, and then only your checks protect a last copy on {names(left)}"
         steps.append((f"set replicas of {pool} to {pool.replicas} in git{why}", [""]))
     run = f"start a repair run to {what}" + (", which never held data" if unused else "")
     steps.append((run, [commands.submit(after)]))
@@ -157,7 +163,8 @@ def _condition(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
     target = attempt.targets[0]
     if attempt.scales_down and not _is_reusable(poll, target):
         return f"if the host of {target.name} is lost{' and its data exists elsewhere' if named else ''}, "
-    return f"if the data of {', '.join(named)} exists elsewhere, " if named else ""
+    checks = " and the checks pass" if checks_of(poll, [key_of(attempt.pool)]) else ""
+    return f"if the data of {', '.join(named)} exists elsewhere{checks}, " if named else ""
 
 
 def _marks(poll: Poll, attempt: Attempt) -> list[str]:

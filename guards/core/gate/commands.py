@@ -30,11 +30,6 @@ def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowled
     return cli(poll, "submit", f"{flags} {repeated(poll.parameters, scope, acknowledge=acknowledge)}".strip())
 
 
-def repair(poll: Poll, machine: str) -> str:
-    """Return the command for a repair run that names only this machine."""
-    return cli(poll, "submit", f"--repair --machine {machine}")
-
-
 def submit_for(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
     """Return the command for another run, with a wider scope if this run's does not cover the pool."""
     return submit(poll, scope=None if poll.parameters.covers(pool.scope) else Scope.ALL, acknowledge=acknowledge)

@@ -4,6 +4,7 @@ import pytest
 
 from guards.simulator import faults
 from tests.rollouts.repair.outage import Outage
+from tests.support.rollouts.kubelets import lease
 from tests.support.simulator import extra_faults
 
 
@@ -73,3 +74,82 @@ def test_empty_workers_of_two_pools_go_one_after_the_other():
     run = world.repair()
     assert (run.exit, world.removed) == (0, ["a-1", "b-1"])
     assert run.log.index("b-1 is held: waiting for a-2") < run.log.index("granted: MachineSet b-")
+
+
+@pytest.mark.parametrize(("delay", "soak"), [(5, 0), (60, 1800)], ids=["while the successor boots", "during the soak"])
+@pytest.mark.parametrize("flag", ["--repair", "--acknowledge"])
+def test_machine_that_fails_before_a_repair_is_complete_needs_a_name(delay, soak, flag):
+    world = Outage({"a": 3}, soak=soak)
+    world.git.commit("a")
+    world.fail("a-1")
+    world.on("removal", faults.not_ready, world.cluster, "a-2", delay=delay)
+    assert world.repair().exit == 3
+    world.cluster.advance(900)
+    world.run(flag).refused("repair")
+    assert world.removed == ["a-1"]
+
+
+def test_machine_that_missed_a_wipe_still_needs_a_name_after_it_is_turned_off():
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.on("removal", faults.not_ready, world.cluster, "a-2", delay=5)
+    assert world.run().exit == 3
+    world.cluster.advance(1800)
+    faults.power_loss(world.cluster, "a-2")
+    world.cluster.advance(900)
+    world.mark("a-2")
+    world.repair().refused("repair")
+    assert world.removed == ["a-1"]
+
+
+def test_worker_that_only_seems_empty_makes_another_down_machine_need_a_name():
+    world = Outage({"a": 2, "b": 0}, connected=True)
+    cluster = world.cluster
+    cluster.advance(100)
+    world.add_unbootable("b", 1)
+    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    world.git.commit("a")
+    world.fail("a-1")
+    world.repair("b-1").refused("repair")
+    assert "a-1" not in world.permitted
+
+
+def test_refusal_reports_a_mistyped_name():
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.fail("a-1", "a-2")
+    run = world.repair("a-11")
+    run.refused("repair")
+    assert "a-11" in run.sentence
+
+
+def test_status_shows_no_command_that_can_lose_data_without_its_condition():
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.fail("a-1", "a-2", seconds=3600)
+    screen = world.terminal.run("capi-rollout status --cluster homelab").text
+    assert "capi-rollout explain" in screen
+    assert "--machine" not in screen
+
+
+def test_explain_advises_no_mark_that_would_get_the_repair_run_refused():
+    world = Outage({"a": 8}, strict=True)
+    world.lose_hosts("a-5", "a-6", "a-7")
+    world.mark("a-5")
+    world.cluster.change("a", replicas=7)
+    world.cluster.advance(60)
+    assert world.run().exit == 3
+    harmless = [each.text for each in world.remedies() if each.loss == "nothing"]
+    assert harmless
+    assert not any("delete-machine" in text for text in harmless)
+
+
+def test_explain_offers_to_scale_away_the_last_lost_host_as_soon_as_the_others_are_gone():
+    world = Outage({"a": 4}, strict=True, soak=10, repair_after=30)
+    for name in ("a-3", "a-4"):
+        faults.power_loss(world.cluster, name)
+    world.cluster.advance(120)
+    world.mark("a-3")
+    world.cluster.change("a", replicas=3)
+    assert world.repair("a-3").exit == 0
+    assert any("--repair --machine a-4" in each.text for each in world.remedies())

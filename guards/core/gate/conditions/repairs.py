@@ -8,8 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queue
-from guards.core.gate.machines.damage import candidates, damage, down_with_data, in_flight, last_copies
-from guards.core.gate.machines.emptiness import never_booted
+from guards.core.gate.machines.damage import candidates, damage, doubt, down_with_data, in_flight, last_copies
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
 from guards.core.gate.machines.requests import requested
@@ -17,10 +16,9 @@ from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
 from guards.core.verdict import Finding
-from guards.core.wording import are, few, names
+from guards.core.wording import are, names
 from guards.parameters import Scope
-from guards.shared.remedies import Risk, inspection, new_run
-from guards.shared.storage import Disks, parse_storage
+from guards.shared.remedies import inspection
 
 
 def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -40,16 +38,8 @@ def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
     """Keep an ordinary run from removing a machine that a repair run would remove only by name."""
     suspects = poll.memory.last_copies
     for machine in (m for m in could_go(poll, pool, removal) if m.uid in suspects and not is_available(m)):
-        repair = commands.repair(poll, machine.name)
-        remedies = (
-            inspection(f"repair {machine.name}", commands.describe_machines(poll, machine)),
-            new_run(
-                repair,
-                text=f"if the data of {machine.name} exists elsewhere, start a repair run to replace {machine.name}",
-                loss=Risk.DATA,
-            ),
-        )
-        yield Finding("repair", _last_copy(machine), remedies=remedies)
+        repair = inspection(f"repair {machine.name}", commands.describe_machines(poll, machine))
+        yield Finding("repair", _last_copy(machine), remedies=(repair, commands.see_explain(poll)))
 
 
 def _last_copy(machine: Machine) -> str:
@@ -97,7 +87,7 @@ def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding
     if not found:
         yield Finding("repair", "a repair run removes no available machine")
     elif not first:
-        reason = why_named(poll, pool, found[0])
+        reason = why_named(poll, found[0])
         yield Finding(
             "repair", f"{names(found)} may go only if you name {'it' if len(found) == 1 else 'them'}: {reason}"
         )
@@ -115,37 +105,19 @@ def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     Those that have not been down for long enough are returned only if there is no other.
     """
     named = poll.parameters.repair_machines
-    allowed = [m for m in candidates(poll, pool, removal) if m.name in named or not why_named(poll, pool, m)]
+    allowed = [m for m in candidates(poll, pool, removal) if m.name in named or not why_named(poll, m)]
     allowed = [m for m in allowed if is_empty(poll, m)] or allowed
     return [m for m in allowed if loss_of(poll, m) <= Loss.DEGRADED] or allowed
 
 
-def why_named(poll: Poll, pool: Pool, machine: Machine) -> str:
+def why_named(poll: Poll, machine: Machine) -> str:
     """Return why the machine goes only if the operator names it, or "" if it needs no name."""
     if is_empty(poll, machine):
-        return _doubt(poll, pool, machine)
+        return doubt(poll, machine)
     if len(down := down_with_data(poll)) > 1:
         return f"{are(down)} down together, so one of them may hold the last copy of some data"
     if machine.uid in last_copies(poll):
         return _last_copy(machine)
-    return ""
-
-
-def keeps_disks(poll: Poll) -> bool:
-    """Return whether a host brings its data disks along to its next machine, even one that never becomes Ready."""
-    return any(entry.disks is Disks.KEPT for entry in parse_storage(poll.parameters.storage))
-
-
-def _doubt(poll: Poll, pool: Pool, machine: Machine) -> str:
-    """Return how removing an empty worker could lose data after all, or "" if it cannot."""
-    if keeps_disks(poll) and len(living(poll.snapshot.machines_in(pool))) > pool.replicas:
-        return f"scaling {machine.name} away gives up the data disks that its host has kept"
-    found = poll.snapshot.heartbeats
-    if found and machine.has_host and not machine.node and machine.name in never_booted(poll):
-        if found.error:
-            return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
-        if unclaimed := sorted(set(found.beats).difference(m.node for m in poll.snapshot.machines)):
-            return f"Node {few(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
     return ""
 
 

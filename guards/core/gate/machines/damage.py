@@ -2,14 +2,17 @@
 
 from dataclasses import replace
 
-from guards.core.gate.machines.order import by_priority
+from guards.core.gate.machines.emptiness import never_booted
+from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.machines.roster import is_back, is_departing
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_available, others
+from guards.core.poll import Poll, is_available, is_ready, others
 from guards.core.run_state import RunState
+from guards.core.wording import few
 from guards.parameters import Scope
+from guards.shared.storage import Disks, parse_storage
 
 
 def note_damage(poll: Poll) -> RunState:
@@ -37,20 +40,40 @@ def last_copies(poll: Poll) -> frozenset[str]:
     """Return the UIDs of the machines that have been down while another machine was down or wiped."""
     if not poll.parameters.repair:
         return poll.memory.last_copies
-    down = [m for m in down_with_data(poll) if m.uid in damage(poll)]
+    down = [m for m in down_with_data(poll) if m.uid in damage(poll) or not is_ready(m)]
     return poll.memory.last_copies.union(m.uid for m in down if len(down) > 1 or _missed_a_wipe(poll, m))
 
 
 def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:
-    """Return whether another machine was wiped, and its copies could not be rebuilt from those on this one."""
-    since = machine.ready_since or machine.created_at
-    records = (r for r in tracked(poll).replacements if r.departed_at and machine.name not in (r.departed, r.successor))
-    return any(each.available_at is None or each.available_at >= since for each in records)
+    """Return whether another machine was wiped, and no run has confirmed that its copies were rebuilt.
+
+    Timestamps prove nothing: a rebuild outlasts a boot, and Ready changes again when a failed host is turned off.
+    """
+    return any(r.departed_at and machine.name not in (r.departed, r.successor) for r in tracked(poll).replacements)
 
 
 def down_with_data(poll: Poll) -> list[Machine]:
     """Return the unavailable machines that may hold data, including those that are being deleted."""
-    return [m for m in others(poll.snapshot) if not (is_back(m, poll) or is_empty(poll, m))]
+    return [m for m in others(poll.snapshot) if not is_back(m, poll) and (not is_empty(poll, m) or doubt(poll, m))]
+
+
+def keeps_disks(poll: Poll) -> bool:
+    """Return whether a host brings its data disks along to its next machine, even one that never becomes Ready."""
+    return any(entry.disks is Disks.KEPT for entry in parse_storage(poll.parameters.storage))
+
+
+def doubt(poll: Poll, machine: Machine) -> str:
+    """Return how removing an empty worker could lose data after all, or "" if it cannot."""
+    own = (pool for pool in poll.snapshot.pools if machine in poll.snapshot.machines_in(pool))
+    if keeps_disks(poll) and any(len(living(poll.snapshot.machines_in(pool))) > pool.replicas for pool in own):
+        return f"scaling {machine.name} away gives up the data disks that its host has kept"
+    found = poll.snapshot.heartbeats
+    if found and machine.has_host and not machine.node and machine.name in never_booted(poll):
+        if found.error:
+            return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
+        if unclaimed := sorted(set(found.beats).difference(m.node for m in poll.snapshot.machines)):
+            return f"Node {few(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
+    return ""
 
 
 def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:

@@ -22,7 +22,7 @@ from guards.core.poll import Poll, age, is_ready, may_be_starting, others
 from guards.core.rollout.rules.counts import counts_of
 from guards.core.rollout.tracking.rounds import has_running_hooks
 from guards.core.verdict import Finding, Wait
-from guards.core.wording import are, names, with_causes
+from guards.core.wording import are, few, names, with_causes
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, new_run, rerun
 
@@ -109,10 +109,19 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     return replace(cause, remedies=(*ways, *own, *later))
 
 
+def unused_names(poll: Poll) -> Iterator[Finding]:
+    """Yield the names that the run has no use for. They do not refuse it, so that it can be repeated."""
+    down = {m.name for m in poll.snapshot.machines if m.uid in damage(poll)}
+    if unused := [name for name in poll.parameters.repair_machines if name not in down]:
+        yield Finding("", f"named, but not an unavailable Machine of this Cluster: {few(unused)}")
+
+
 def what_comes_next(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
     down = [m for m in living(others(poll.snapshot)) if m.uid in damage(poll)]
-    state = f"{are(down)} still down, and no removal is pending" if down else "nothing is left to repair"
+    covered = all(poll.parameters.covers(m.scope) for m in down)
+    why = "no removal is pending" if covered else "no removal is pending in the scope of this run"
+    state = f"{are(down)} still down, and {why}" if down else "nothing is left to repair"
     ordinary = next_run(poll)
     ways: tuple[Remedy, ...] = remedies(poll) if down else ()
     if plan(ordinary) and not is_over_budget(poll):
