@@ -146,8 +146,9 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
     for name in off:
         faults.power_loss(lab.person, name)
     lab.person.advance(900)
-    for text in screens(lab):
-        assert (PAUSED_ANNOTATION in text, f"{off[0]} {DELETE_MACHINE}=true" in text) == (False, True)
+    assert not any(PAUSED_ANNOTATION in text for text in screens(lab))
+    assert "capi-rollout explain" in lab.cli("status").stdout
+    assert f"{off[0]} {DELETE_MACHINE}=true" in lab.cli("explain").stdout
 
 
 @pytest.mark.thorough

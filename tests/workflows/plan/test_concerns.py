@@ -107,11 +107,11 @@ def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_st
     known.
     """
     found = ahead(world("too-late-nodes", 11))
-    assert (found.result.exit, "poll again" in said(found)) == (3, False)
+    assert (found.result.exit, "Before it is refused" in said(found)) == (3, False)
     machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
     text = said(replace(found, now=replace(found.now, poll=poll)))
-    assert "warning A run would poll again before refusing: some machines are not reported yet" in text
+    assert f"refused, a run would be waiting for Cluster API to report the status of {WORKERS}-2" in text
 
 
 def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
