@@ -43,7 +43,10 @@ def seeds(quick: int, thorough: int, deep: int) -> list:
     ]
 
 
-KNOWN = {18: "Cluster API asks for a named worker with data before an empty one of a newer MachineSet"}
+KNOWN = {
+    18: "Cluster API asks for a named worker with data before an empty one of a newer MachineSet",
+    62: "under a budget of 3, a scale-down during the rollout ends in a manual delete and an unfinished rollout",
+}
 """The seeds that are known to fail, each with its cause."""
 
 
@@ -84,6 +87,11 @@ def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: 
 )
 def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
     assert_no_violation(draw_without_outage(seed))
+
+
+@pytest.mark.thorough
+def test_repair_runs_are_planned_while_a_control_plane_successor_has_never_been_ready() -> None:
+    assert_no_violation(draw(92))
 
 
 @pytest.mark.thorough

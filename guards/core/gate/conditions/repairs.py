@@ -74,8 +74,8 @@ def _not_requested(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding
 
 def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does."""
-    own = next(each for each in pool.sets if each.uid == removal.permit.uid)
-    if not own.outdated or own.uid in requested(poll.snapshot, pool):
+    own = next((each for each in pool.sets if each.uid == removal.permit.uid), None)  # a control plane has none
+    if own is None or not own.outdated or own.uid in requested(poll.snapshot, pool):
         return []
     down = [m for m in living(poll.snapshot.machines_in(pool)) if not is_available(m) and m.machine_set != own.uid]
     return [m for m in down if not m.outdated] or down
