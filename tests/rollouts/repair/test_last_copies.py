@@ -153,3 +153,14 @@ def test_explain_offers_to_scale_away_the_last_lost_host_as_soon_as_the_others_a
     world.cluster.change("a", replicas=3)
     assert world.repair("a-3").exit == 0
     assert any("--repair --machine a-4" in each.text for each in world.remedies())
+
+
+def test_silent_worker_that_ties_with_available_ones_is_marked_before_it_is_scaled_away():
+    world = Outage({"a": 3}, strict=True, soak=10)
+    world.fail("a-1", fault=faults.power_loss)
+    world.cluster.change("a", replicas=2)
+    run = world.repair("a-1")
+    run.refused("delete-machine")
+    assert "annotate machine a-1 cluster.x-k8s.io/delete-machine=true" in run.sentence
+    world.mark("a-1")
+    assert (world.repair("a-1").exit, world.removed) == (0, ["a-1"])

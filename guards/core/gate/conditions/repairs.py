@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queue
 from guards.core.gate.machines.damage import candidates, damage, doubt, down_with_data, in_flight, last_copies
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import certainly_first, living
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
 from guards.core.gate.machines.requests import requested
 from guards.core.gate.machines.versions import waits_for_control_plane
@@ -95,8 +95,16 @@ def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding
         yield Finding("repair-after", f"{names(early)} may still come back")
     elif rivals := [m for m in could_go(poll, pool, removal) if m not in first]:
         yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(first)}")
-    elif not removal.is_repair:
+    elif not (removal.is_repair and _outrank_the_available(poll, pool, first)):
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(first)}")
+
+
+def _outrank_the_available(poll: Poll, pool: Pool, first: list[Machine]) -> bool:
+    """Return False if a worker's MachineSet could pick an available machine. One that is only silent ties with them."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        return True
+    peers = (m for m in living(poll.snapshot.machines_in(pool)) if m.machine_set == first[0].machine_set)
+    return bool(certainly_first(poll.snapshot, pool, [*first, *filter(is_available, peers)], {m.uid for m in first}))
 
 
 def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
