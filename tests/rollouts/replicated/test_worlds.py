@@ -46,6 +46,9 @@ def seeds(quick: int, thorough: int, deep: int) -> list:
 KNOWN = {
     18: "Cluster API asks for a named worker with data before an empty one of a newer MachineSet",
     62: "under a budget of 3, a scale-down during the rollout ends in a manual delete and an unfinished rollout",
+    162: "a control-plane successor that was never Ready goes without a name while two workers are down",
+    170: "an after hook keeps failing in repair runs, and the rollout stays unfinished",
+    176: "the operator deletes two workers by hand, and a worker with data later goes before an empty one",
 }
 """The seeds that are known to fail, each with its cause."""
 

@@ -50,9 +50,10 @@ def test_a_local_volume_holds_its_machine_and_the_commands_agree(new_lab: NewLab
         run = lab.submit("workers")
         lab.reported(run, waiver)
         opening = ("gate", "open", "--machine", machine, "--reason", "test", "--dry-run")
-        for command in (("status",), ("explain",), opening):
+        cause = f"claim {lab.namespace}/data is on a disk"  # `gate open` lists what it overrides, without remedies
+        for command, expected in ((("status",), waiver), (("explain",), waiver), (opening, cause)):
             done = lab.management.workflows(*command, "--site", str(lab.site))
-            assert waiver in done.stdout + done.stderr, command
+            assert expected in " ".join((done.stdout + done.stderr).split()), command
         assert (lab.seen.grants, run.phase) == ([], "Running")
         lab.cli("stop")
     finally:
