@@ -20,7 +20,7 @@ def note_damage(poll: Poll) -> RunState:
     memory = poll.memory
     if not (poll.parameters.repair or memory.last_copies or memory.damage is not None):
         return memory
-    down = _not_back(poll)
+    down = poll.once(_not_back)
     found = damage(poll) & down if poll.parameters.repair else None
     return replace(memory, damage=found, last_copies=last_copies(poll) & down)
 
