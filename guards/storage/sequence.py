@@ -6,15 +6,15 @@ from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
-from guards.kube.errors import Forbidden, KubeError, NotFound
-from guards.kube.fields import created, instant, items, required, text
+from guards.kube.errors import Forbidden, KubeError
+from guards.kube.fields import created, instant, items, required, string_map, text
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
+from guards.storage.capacity import shortage
 from guards.storage.profile import Profile
 from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
 from guards.storage.rules import Nodes, NodeState, may_return, objection
-from guards.storage.steps import FRESH, Action, Call, Record, Refused, System
-from guards.storage.volumes import NODE
+from guards.storage.steps import FRESH, Action, Call, Record, Refused, System, node_named
 
 T = TypeVar("T")
 
@@ -77,6 +77,8 @@ class Sequence:
                 self._persist(partial(self.system.await_return, self.call, receipt.record), end)
             else:
                 self._persist(partial(self._discard, receipt, {}), end)
+            if values["successor"]:
+                self._persist(partial(self._require_capacity, receipt.record), end)
         except Refused as refusal:
             raise self._released(refusal, receipt.record) from refusal
         self._release(receipt.record, max(end, self.monotonic() + LAST_RELEASE))
@@ -96,6 +98,12 @@ class Sequence:
 
         if done := self._apply(remaining, receipt.record):
             raise Refused(f"not yet confirmed: {done[-1].text}")
+
+    def _require_capacity(self, record: Record) -> None:
+        call, capacities = self.call, self.system.capacity(self.call, record)
+        annotations = string_map(node_named(call, call.values["successor_node"]) or {}, "annotations")
+        if found := shortage(call.entry, call.values, capacities, annotations):
+            raise Refused(found[0], remedies=found[1])
 
     def _release(self, record: Record | None, end: float) -> None:
         if self.profile.steps[self.phase].changes:
@@ -124,11 +132,7 @@ class Sequence:
         return persist(self.call, self.monotonic, attempt, end)
 
     def _node(self, name: str) -> NodeState | None:
-        if not name:
-            return None
-        try:
-            node = self.call.reader.get(NODE, "", name)
-        except NotFound:
+        if (node := node_named(self.call, name)) is None:
             return None
         ready = next((each for each in items(node, "status", "conditions") if text(each, "type") == "Ready"), {})
         status = text(ready, "status")

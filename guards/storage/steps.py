@@ -1,14 +1,18 @@
 """The interface between the storage step and each system's part of it."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from importlib import import_module
 from typing import Any, Protocol, cast
 
 from guards.kube.api.client import Client
+from guards.kube.errors import NotFound
+from guards.kube.ports import Object
 from guards.shared import sentences
-from guards.shared.remedies import safe
+from guards.shared.remedies import Remedy, safe
 from guards.shared.storage import Entry
+from guards.storage.capacity import Capacity
+from guards.storage.volumes import NODE
 
 FRESH = 30
 """For how many seconds evidence may be acted on, counted from when reading it began. Pauses count too."""
@@ -20,8 +24,8 @@ class Refused(Exception):
     The step asks again until shortly before its timeout, unless `final` is set.
     """
 
-    def __init__(self, text: str, *, final: bool = False, command: str = "") -> None:
-        super().__init__(sentences.advised(text, [safe("", command)] if command else []))
+    def __init__(self, text: str, *, final: bool = False, command: str = "", remedies: Iterable[Remedy] = ()) -> None:
+        super().__init__(sentences.advised(text, [safe("", command)] if command else remedies))
         self.cause, self.final, self.command = text, final, command
 
 
@@ -74,9 +78,20 @@ class System(Protocol):
     def await_return(self, call: Call, record: Record) -> None:
         """With kept disks, or after an in-place update: raise Refused until the recorded copies are back."""
 
+    def capacity(self, call: Call, record: Record) -> list[Capacity]:
+        """Once the copies are discarded or back, unless the machine was scaled away: count what has taken its place."""
+
     def release(self, call: Call, record: Record | None) -> list[Action]:
         """Return what undoes `prepare`: after the machine, whatever the result, and at the end of a run (None)."""
 
 
 def system_of(entry: Entry) -> System:
     return cast(System, import_module(f"guards.storage.{entry.kind}.steps"))
+
+
+def node_named(call: Call, name: str) -> Object | None:
+    """Return a Node of the workload cluster. None if there is none of that name, or the name is empty."""
+    try:
+        return call.reader.get(NODE, "", name) if name else None
+    except NotFound:
+        return None

@@ -1,1 +1,1 @@
-"""CloudNativePG on node-local volumes. `objects` reads its state, and `rules` decides."""
+"""CloudNativePG on node-local volumes. `objects` reads its state, and `rules` and `successor` decide."""

@@ -1,9 +1,12 @@
 """The facts about CloudNativePG from which `rules` decides."""
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
+
+from guards.storage.cloudnativepg.profile import GROUP
 
 
 class Instance(NamedTuple):
@@ -31,6 +34,13 @@ class Cluster:
     """Whether the phase is that of a switchover or failover."""
     answering: frozenset[str]
     """The instances from which the operator last got a timeline, which only a running PostgreSQL reports."""
+
+    def kubectl(self, verb: str) -> str:
+        return f"kubectl -n {self.namespace} {verb} clusters.{GROUP} {self.name}"
+
+    def patch(self, **spec: object) -> str:
+        """Return the command that sets these fields of its spec."""
+        return f"{self.kubectl('patch')} --type=merge -p '{json.dumps({'spec': spec}, separators=(',', ':'))}'"
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"

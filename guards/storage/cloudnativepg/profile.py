@@ -37,7 +37,7 @@ def profile(entry: Entry) -> Profile:
         allow_empty=True,
     )
     after = (
-        Step("delete the wiped instances, so that the operator clones new ones", changes=True)
+        Step("delete the wiped instances, and wait until new ones have their volumes", changes=True)
         if wiped
         else Step("wait until the instances are Ready again")
     )

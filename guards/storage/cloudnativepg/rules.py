@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from guards.shared.remedies import Remedy, inspection, safe
 from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, Recorded, State
-from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
+from guards.storage.cloudnativepg.profile import HIBERNATION
 from guards.storage.copies import LastCopy
 from guards.storage.steps import Refused
 from guards.storage.volumes import LocalVolume, Volume
@@ -41,14 +41,14 @@ def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[Last
 
 
 def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tuple[str, Remedy] | None:
-    kubectl = f"kubectl -n {cluster.namespace} {{}} clusters.{GROUP} {cluster.name}".format
     others = {claim.instance for claim in state.claims if claim.owner == cluster.uid}.difference(lost)
     if cluster.hibernated:
-        return "which is hibernated", safe(f"resume {cluster}", f"{kubectl('annotate')} --overwrite {HIBERNATION}=off")
+        resume = f"{cluster.kubectl('annotate')} --overwrite {HIBERNATION}=off"
+        return "which is hibernated", safe(f"resume {cluster}", resume)
     if not others:
-        more = f"""{kubectl("patch")} --type=merge -p '{{"spec":{{"instances":{cluster.instances + 1}}}}}'"""
+        more = cluster.patch(instances=cluster.instances + 1)
         return "which has no instance elsewhere", safe(f"add an instance of {cluster} on another Node", more)
-    wait = inspection(f"wait for {cluster}, or find the cause", kubectl("describe"))
+    wait = inspection(f"wait for {cluster}, or find the cause", cluster.kubectl("describe"))
     if not _is_settled(cluster) or not state.serves(_primary(cluster)):
         return "which has no Ready primary", wait
     if not any(state.serves(each) for each in others):
@@ -91,7 +91,7 @@ def keeper_of(state: State, recorded: Recorded, lost: Collection[Recorded]) -> P
         )
     if _runs(state, cluster, instance):
         raise Refused(f"PostgreSQL instance {instance} is running. If its volume is lost, run: {destroy}")
-    look = f"kubectl -n {cluster.namespace} describe clusters.{GROUP} {cluster.name}"
+    look = cluster.kubectl("describe")
     if instance.name in (cluster.primary, cluster.target):
         raise Refused(
             f"PostgreSQL instance {instance} is the primary, or is to become it. "

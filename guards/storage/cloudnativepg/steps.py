@@ -10,7 +10,8 @@ from guards.kube.access import CLAIM, LEASE, Kind
 from guards.kube.errors import Conflict, NotFound
 from guards.kube.fields import instant, required
 from guards.kube.ports import Object
-from guards.storage.cloudnativepg import rules
+from guards.storage.capacity import Capacity
+from guards.storage.cloudnativepg import rules, successor
 from guards.storage.cloudnativepg.model import Part, Recorded, State
 from guards.storage.cloudnativepg.objects import JOB, parts, read_state
 from guards.storage.steps import Action, Call, Record, Refused
@@ -46,6 +47,10 @@ def await_return(call: Call, record: Record) -> None:
     state = _state(call)
     for each in _recorded(record):
         rules.require_return(state, each)
+
+
+def capacity(call: Call, record: Record) -> list[Capacity]:
+    return list(successor.capacities(_state(call), _recorded(record), call.reader.list(VOLUME, "", "", read_volume)))
 
 
 def discard(call: Call, record: Record) -> list[Action]:

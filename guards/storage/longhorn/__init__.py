@@ -1,4 +1,4 @@
 """Longhorn.
 
-`state` parses its objects and `reading` lists them. `holds`, `wiped` and `kept` decide, without I/O.
+`state` parses its objects and `reading` lists them. `holds`, `wiped`, `kept` and `successor` decide, without I/O.
 """

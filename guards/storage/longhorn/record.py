@@ -46,7 +46,7 @@ def record_of(node: Node) -> Record:
     disks = [
         RecordedDisk(
             uuid=each.uuid,
-            schedulable=each.spec.get("allowScheduling") is True,
+            schedulable=each.schedulable,
             spec={key: each.spec[key] for key in _INHERITED if each.spec.get(key) not in (None, "", [])},
         )
         for each in node.disks

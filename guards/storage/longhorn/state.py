@@ -34,6 +34,10 @@ class Disk:
         return path_of(self.spec)
 
     @property
+    def schedulable(self) -> bool:
+        return self.spec.get("allowScheduling") is True
+
+    @property
     def is_wiped(self) -> bool:
         """Whether the manager reached the disk and missed its UUID. Each reason also has other causes."""
         signs: tuple[str, ...] = ()
@@ -116,6 +120,12 @@ class State:
     def serving(self, uuid: str) -> set[str]:
         """Return the Nodes on which a disk is Ready now."""
         return {node.name for node, disk in self.holders(uuid) if disk.ready.true and self.is_live(node)}
+
+    def usable_disks(self, name: str) -> list[Disk]:
+        """Return the disks of a Node that are Ready now, and may be given replicas."""
+        node = self.nodes[name]
+        takes_replicas = node.schedulable and self.is_live(node)
+        return [each for each in node.disks if takes_replicas and each.ready.true and each.schedulable]
 
     def is_copy(self, replica: Replica) -> bool:
         """Return whether a replica is evidence that its volume's data exists."""

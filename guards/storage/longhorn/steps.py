@@ -3,11 +3,13 @@
 from dataclasses import replace
 from functools import partial
 
+from guards.storage.capacity import Capacity
 from guards.storage.longhorn.changes import Change, Delete, holds
 from guards.storage.longhorn.kept import require_return
 from guards.storage.longhorn.reading import NODE, REPLICA, beating, read_state
 from guards.storage.longhorn.record import parse_record, record_of
 from guards.storage.longhorn.state import Replica, read_node
+from guards.storage.longhorn.successor import usable_capacity
 from guards.storage.longhorn.wiped import next_changes
 from guards.storage.steps import Action, Call, Record
 
@@ -40,6 +42,11 @@ def discard(call: Call, record: Record) -> list[Action]:
 
 def await_return(call: Call, record: Record) -> None:
     require_return(read_state(call.reader, call.entry.namespace), parse_record(record), call.values["successor_node"])
+
+
+def capacity(call: Call, record: Record) -> list[Capacity]:
+    state = read_state(call.reader, call.entry.namespace)
+    return [usable_capacity(state, parse_record(record), call.values["successor_node"])]
 
 
 def release(call: Call, record: Record | None) -> list[Action]:

@@ -94,7 +94,7 @@ def _disks(state: State, old: Recorded, dead: set[str]) -> list[Change]:
         disks = [each for each in node.disks if each.uuid in dead]
         if disks and not state.is_gone(node):
             _require_synced(state, node)
-            if any(each.spec.get("allowScheduling") for each in disks):  # Longhorn removes only a disabled disk
+            if any(each.schedulable for each in disks):  # Longhorn removes only a disabled disk
                 return [changes.disable_disks(node, disks)]
             return [_unless_it_formats(state, changes.swap_disks(node, disks, old), (each.spec for each in disks))]
     return []

@@ -4,12 +4,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from guards.kube.access import Kind
+from guards.kube.fields import flag, items, text
 from guards.kube.ports import Object
 
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 CEPH_CLUSTER = Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",))
 OSDS, MONITORS, TOOLBOX = "app=rook-ceph-osd", "app=rook-ceph-mon", "app=rook-ceph-tools"
 """The labels of Rook's Deployments and of their pods."""
+HOSTNAME = "kubernetes.io/hostname"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +45,12 @@ def osd_deployment(item: Object) -> OsdDeployment:
         on_claim="ceph.rook.io/pvc" in head["labels"],
         running=bool(item.get("status", {}).get("readyReplicas")),
     )
+
+
+def listed_nodes(cluster: Object) -> frozenset[str] | None:
+    """Return the only Nodes on whose disks a CephCluster makes OSDs. None if it does not choose them by name."""
+    names = frozenset(text(each, "name") for each in items(cluster, "spec", "storage", "nodes"))
+    return names if names and not flag(cluster, "spec", "storage", "useAllNodes") else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -75,7 +75,7 @@ def profile(entry: Entry) -> Profile:
 
 _WIPED = {
     Phase.BEFORE_MACHINE: Step("record the OSDs, and confirm that their data has other copies", changes=True),
-    Phase.AFTER_MACHINE: Step("purge the recorded OSDs", changes=True),
+    Phase.AFTER_MACHINE: Step("purge the recorded OSDs, and wait for as many new ones", changes=True),
 }
 _KEPT = {
     Phase.BEFORE_MACHINE: Step("record the OSDs, and set noout on them", changes=True),

@@ -4,27 +4,31 @@ from dataclasses import asdict
 
 from pydantic import TypeAdapter, ValidationError
 
-from guards.kube.errors import NotFound
-from guards.kube.fields import text
+from guards.kube.fields import string_map, text
 from guards.shared.storage import Disks
-from guards.storage.rook import noout, purge
+from guards.storage.capacity import Capacity
+from guards.storage.rook import noout, purge, successor
 from guards.storage.rook.evidence import map_of, why_unproven
-from guards.storage.rook.maps import named, osd_map
-from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSDS, OsdDeployment, Recorded, osd_deployment
+from guards.storage.rook.maps import osd_map
+from guards.storage.rook.objects import (
+    CEPH_CLUSTER,
+    DEPLOYMENT,
+    HOSTNAME,
+    OSDS,
+    OsdDeployment,
+    Recorded,
+    listed_nodes,
+    osd_deployment,
+)
 from guards.storage.rook.toolbox import toolbox_of
-from guards.storage.steps import Action, Call, Record, Refused
-from guards.storage.volumes import NODE
+from guards.storage.steps import Action, Call, Record, Refused, node_named
 
 
 def record(call: Call) -> Record:
     namespace, node = call.entry.namespace, call.values["node"]
     if not node:
         return {}
-    try:
-        labels = call.reader.get(NODE, "", node)["metadata"].get("labels", {})
-    except NotFound:
-        call.say(f"Node {node} is gone; assuming that its hostname label was its name")
-        labels = {"kubernetes.io/hostname": node}
+    labels = _labels(call, node)
     local = [each for each in _deployments(call) if each.is_on(labels)]
     if not local:
         return {}
@@ -68,12 +72,12 @@ def await_return(call: Call, record: Record) -> None:
     if missing := [
         each for each in osds if not (each.up and toolbox.run("tell", str(each), "version", partial=True).strip())
     ]:
-        namespace, numbers = call.entry.namespace, ",".join(str(each.number) for each in missing)
-        raise Refused(
-            f"{named(missing)} of Node {call.values['node']} has not returned. Next: run `kubectl -n {namespace} "
-            f"describe pods -l '{OSDS},osd in ({numbers})'`. If the disk is lost and `ceph status` shows every "
-            f"placement group active, run `kubectl rook-ceph -n {namespace} rook purge-osd {numbers} --force`"
-        )
+        raise successor.not_returned(_successor(call), missing, call.values["node"])
+
+
+def capacity(call: Call, record: Record) -> list[Capacity]:
+    recorded = _parsed(record)
+    return [successor.capacity(_successor(call), map_of(toolbox_of(call), recorded.fsid), recorded)]
 
 
 def release(call: Call, record: Record | None) -> list[Action]:
@@ -82,6 +86,24 @@ def release(call: Call, record: Record | None) -> list[Action]:
     toolbox = toolbox_of(call)
     uuids = None if record is None else _parsed(record).osds
     return noout.clearing(toolbox, osd_map(toolbox.read("osd", "dump")), uuids)
+
+
+def _labels(call: Call, node: str) -> dict[str, str]:
+    if (found := node_named(call, node)) is None:
+        call.say(f"Node {node} is gone; assuming that its hostname label was its name")
+        return {HOSTNAME: node}
+    return string_map(found, "labels")
+
+
+def _successor(call: Call) -> successor.Successor:
+    namespace, node = call.entry.namespace, call.values.get("successor_node", "")
+    return successor.Successor(
+        namespace=namespace,
+        node=node,
+        labels=_labels(call, node) if node else {},
+        deployments=_deployments(call),
+        listed=next(iter(call.reader.list(CEPH_CLUSTER, namespace, "", listed_nodes)), None),
+    )
 
 
 def _deployments(call: Call) -> list[OsdDeployment]:

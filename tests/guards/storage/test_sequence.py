@@ -1,6 +1,7 @@
 """The rules that the storage step applies to every system, tested with a system that would discard at once."""
 
 import json
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 
@@ -8,7 +9,9 @@ import pytest
 
 from guards.kube.errors import Forbidden, NotFound, Unreachable
 from guards.shared.hooks import GONE_AT, VALUES, Phase
+from guards.shared.remedies import inspection, safe
 from guards.shared.storage import Disks, Entry, StorageKind
+from guards.storage.capacity import Capacity
 from guards.storage.profile import Profile, Step, patience
 from guards.storage.sequence import Sequence
 from guards.storage.steps import FRESH, Action, Call, Refused
@@ -18,6 +21,8 @@ WIPED = Entry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
 KEPT = replace(WIPED, disks=Disks.KEPT)
 PROFILE = Profile((), {phase: Step("", changes=True) for phase in Phase}, manual="purge them yourself")
 MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "host"}
+FULL = Capacity("disks", 2, 2, (inspection("see the likeliest cause", "look"), safe("fix the other", "fix")))
+ACCEPTED = "capi-rollout/storage-rook-capacity"
 
 
 def node(uid: str, boot: str = "", ready: str = "True", since: float = 0, created: float = -9000) -> dict:
@@ -47,6 +52,7 @@ class World:
     discarded: dict = field(default_factory=dict)
     """When each disk was discarded, and how old the evidence was."""
     prepared: str = ""
+    room: Capacity = FULL
 
     def run(self, phase: Phase, **values: str) -> str:
         call = Call(self.entry, dict.fromkeys(VALUES, "") | MACHINE | values, self, lambda: self, self.sleep, print)
@@ -92,6 +98,9 @@ class World:
     def await_return(self, call, record):
         if not self.back:
             raise Refused("disk a is not back")
+
+    def capacity(self, call, record):
+        return [self.room]
 
     def discard(self, call, record):
         read = self.seconds
@@ -157,6 +166,49 @@ def test_kept_disks_and_in_place_updates_discard_nothing_whether_the_disks_retur
     world = World(entry, back=False).before()
     world.refuses("disk a is not back", successor=successor)
     assert 890 < world.seconds <= 900
+
+
+@pytest.mark.parametrize(("entry", "successor"), [(WIPED, "w-4"), (KEPT, "w-4"), (WIPED, "w-1")])
+def test_replacement_stays_open_without_its_capacity_and_names_the_causes_in_order(entry, successor):
+    world = World(entry, room=replace(FULL, found=1)).before()
+    accept = f"kubectl annotate --overwrite node host {ACCEPTED}=w-1:1"
+    with pytest.raises(Refused, match=f"w-1 .* 1 of 2 disks.*: look; .*: fix; .*: {accept}$"):
+        world.after(successor=successor)
+    assert not world.flagged
+
+
+def test_step_waits_for_capacity_that_comes_only_after_the_discard():
+    world = World().before()
+    world.capacity = lambda *_: [replace(FULL, found=2 * (bool(world.discarded) and world.seconds >= 500))]
+    world.after()
+    assert world.seconds == 500
+
+
+def test_slot_that_was_scaled_away_needs_no_capacity():
+    world = World(room=replace(FULL, found=0)).before(other=node("other"))
+    world.after(successor="", successor_node="")
+    assert list(world.discarded) == ["a", "b"]
+
+
+@pytest.mark.parametrize(
+    ("annotations", "room", "passes"),
+    [
+        ({ACCEPTED: "w-1:1"}, {"found": 1}, True),
+        ({ACCEPTED: "w-1:0"}, {"found": 0}, True),
+        ({ACCEPTED: "w-1:9"}, {"found": 2}, True),
+        ({ACCEPTED: "w-1:1"}, {"found": 0}, False),
+        ({ACCEPTED: "w-0:1"}, {"found": 1}, False),
+        ({ACCEPTED: "w-1"}, {"found": 1}, False),
+        ({ACCEPTED: "w-1:-1"}, {"found": 1}, False),
+        ({"capi-rollout/storage-longhorn-capacity": "w-1:1"}, {"found": 1}, False),
+        ({ACCEPTED: "w-1:1"}, {"found": 1, "lowering": safe("lower the setting")}, False),
+    ],
+)
+def test_operator_accepts_a_number_of_disks_for_one_machine_and_one_system(annotations, room, passes):
+    world = World(room=replace(FULL, **room)).before()
+    world.nodes["host"]["metadata"]["annotations"] = annotations
+    with nullcontext() if passes else pytest.raises(Refused, match="has not come back"):
+        world.after()
 
 
 def test_nothing_is_discarded_unless_the_machine_is_known_to_be_gone():

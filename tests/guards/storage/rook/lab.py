@@ -2,6 +2,7 @@
 
 import base64
 import json
+import shlex
 import subprocess
 import threading
 from collections.abc import Iterable, Iterator
@@ -74,8 +75,8 @@ class Ended:
 
 
 class Lab:
-    def __init__(self, folder: Path, ceph: Ceph, admin: Client, disks: Disks) -> None:
-        self.folder, self.ceph, self.admin = folder, ceph, admin
+    def __init__(self, folder: Path, ceph: Ceph, kubeconfig: Path, admin: Client, disks: Disks) -> None:
+        self.folder, self.ceph, self.kubeconfig, self.admin = folder, ceph, kubeconfig, admin
         self.entry = Entry(StorageKind.ROOK, disks, NAMESPACE, grace_seconds=0)
         self.profile = profile_of(self.entry)
 
@@ -108,6 +109,15 @@ class Lab:
         gone = {GONE_AT: (self.admin.now() - timedelta(seconds=5)).isoformat()}
         machines = {"machine": f"machine-{node}", "node": node, "successor": "new", "successor_node": successor}
         return self.step(Phase.AFTER_MACHINE, attempts, prepared=prepared, **machines, **gone)
+
+    def purge(self, node: str, successor: str, prepared: str) -> None:
+        """Run the step after a machine until it has purged everything, and waits only for new OSDs."""
+        wait_for("the purge", lambda: "has not come back" in self.after(node, successor, prepared, 4).text, 300, 1)
+
+    def type(self, command: str) -> None:
+        """Run a printed kubectl command as the administrator."""
+        program, *arguments = shlex.split(command)
+        subprocess.run([BIN / program, "--kubeconfig", self.kubeconfig, *arguments], check=True)
 
     def passes(self) -> bool:
         """Report Ceph's status as Rook would, and evaluate the checks with the read-only account."""
@@ -206,7 +216,7 @@ class Lab:
         body = {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
         return self.admin.create(Kind(kind, group, pluralized(kind), (version,)), metadata.get("namespace", ""), body)
 
-    def install(self, kubeconfig: Path, kubelet_port: int) -> None:
+    def install(self, kubelet_port: int) -> None:
         for kind in ("CephCluster", "CephBlockPool", "CephFilesystem", "CephObjectStore"):
             crd = schemaless("ceph.rook.io", "Namespaced", ("v1",), kind)
             self.create(crd["apiVersion"], crd["kind"], crd["metadata"], spec=crd["spec"])
@@ -218,8 +228,8 @@ class Lab:
         ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
         self.admin.update_status(POD, NAMESPACE, pod | {"status": ready})
         budgets = Grant("policy", ("poddisruptionbudgets",), ("list",), NAMESPACE)
-        self._account(kubeconfig, KUBECONFIGS, (*self.profile.reads, budgets))
-        self._account(kubeconfig, CHANGER, self.profile.changes)
+        self._account(KUBECONFIGS, (*self.profile.reads, budgets))
+        self._account(CHANGER, self.profile.changes)
         wait_for("Rook's CRDs", self._create_cluster, 30, 0.5)
 
     def _create_cluster(self) -> Object | None:
@@ -229,7 +239,7 @@ class Lab:
             return None
         return self.create("ceph.rook.io/v1", "CephCluster", {"name": "ceph", "namespace": NAMESPACE})
 
-    def _account(self, admin: Path, name: str, grants: Iterable[Grant]) -> None:
+    def _account(self, name: str, grants: Iterable[Grant]) -> None:
         """Store the kubeconfig of a ServiceAccount that has exactly these rights."""
         self.create("v1", "ServiceAccount", {"name": name, "namespace": NAMESPACE})
         subjects = [{"kind": "ServiceAccount", "name": name, "namespace": NAMESPACE}]
@@ -240,8 +250,8 @@ class Lab:
             self.create(f"{RBAC}/v1", kind, head, rules=[rule | {"resourceNames": each.names}])
             role = {"apiGroup": RBAC, "kind": kind, "name": head["name"]}
             self.create(f"{RBAC}/v1", f"{kind}Binding", head, roleRef=role, subjects=subjects)
-        command = [BIN / "kubectl", "--kubeconfig", admin, "-n", NAMESPACE, "create", "token", name]
-        config = yaml.safe_load(admin.read_text())
+        command = [BIN / "kubectl", "--kubeconfig", self.kubeconfig, "-n", NAMESPACE, "create", "token", name]
+        config = yaml.safe_load(self.kubeconfig.read_text())
         config["users"][0]["user"] = {"token": subprocess.check_output(command, text=True).strip()}
         (self.folder / "secrets" / name).mkdir(parents=True)
         (self.folder / "secrets" / name / "default.homelab").write_text(yaml.safe_dump(config))
@@ -255,8 +265,8 @@ def healthy_lab(folder: Path, disks: Disks, nodes: str = "abc") -> Iterator[Lab]
         kubeconfig = stack.enter_context(private_api(folder))
         keys = folder / "pki/kubelet-server.crt", folder / "pki/kubelet-server.key"
         port = stack.enter_context(kubelet(*keys, lambda command: process(ceph.inside(*command))))
-        lab = Lab(folder, ceph, stack.enter_context(closing(Client(connect(str(kubeconfig))))), disks)
-        lab.install(kubeconfig, port)
+        lab = Lab(folder, ceph, kubeconfig, stack.enter_context(closing(Client(connect(str(kubeconfig))))), disks)
+        lab.install(port)
         for node in dict.fromkeys(nodes):
             lab.join(node)
         with ThreadPoolExecutor() as threads:

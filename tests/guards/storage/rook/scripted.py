@@ -62,10 +62,9 @@ class Scripted:
         self.deadlines: dict[str, int] = {}
         self.connection = SimpleNamespace(endpoint=None)
 
-    def call(self, disks: Disks = Disks.WIPED, node: str = "a") -> Call:
-        return Call(
-            Entry(StorageKind.ROOK, disks, NAMESPACE), {"node": node}, self, lambda: self, lambda _: None, print
-        )
+    def call(self, disks: Disks = Disks.WIPED, node: str = "a", successor: str | None = None) -> Call:
+        values = {"node": node, "successor_node": node if successor is None else successor}
+        return Call(Entry(StorageKind.ROOK, disks, NAMESPACE), values, self, lambda: self, lambda _: None, print)
 
     def applied(self, actions: Sequence[Action]) -> list[str]:
         assert self.changes == [], "deciding changed something"

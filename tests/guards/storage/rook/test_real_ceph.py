@@ -64,8 +64,10 @@ def test_nothing_is_purged_without_a_manager_nor_when_it_returns(tmp_path: Path)
         wait_for("the new manager's statistics", lambda: any("undersized" in each for each in lab.states()))
         assert lab.osds().keys() == everything
 
-        assert lab.after("a", "a", prepared).ok
+        lab.purge("a", "a", prepared)
         assert_nothing_is_left(lab, "a", numbers)
+        lab.provision("a")
+        assert lab.after("a", "a", prepared).ok
 
 
 @pytest.mark.deep
@@ -76,7 +78,7 @@ def test_three_hosts_are_wiped_in_turn_without_losing_an_object(tmp_path: Path) 
             prepared, numbers = lab.before(node), lab.numbers(node)
             assert set(json.loads(prepared)["record"]["osds"]) == uuids(lab, node)
             lab.replace(node, successor, wipe=True)
-            assert lab.after(node, successor, prepared).ok
+            lab.purge(node, successor, prepared)
             assert_nothing_is_left(lab, node, numbers)
             assert not lab.passes()
 
@@ -91,9 +93,27 @@ def test_three_hosts_are_wiped_in_turn_without_losing_an_object(tmp_path: Path) 
             freed.update(numbers)
             assert lab.numbers(successor)[0] in freed, "a number is reused"
             present = lab.osds().keys()
+            if len(numbers) == 2:  # its second disk was taken out
+                lab.type(lab.after(node, successor, prepared, attempts=2).text.rpartition(": ")[2])
             assert lab.after(node, successor, prepared).ok
             assert (lab.osds().keys(), len(lab.deployments(successor))) == (present, 1)
         assert not original & lab.osds().keys()
+
+
+@pytest.mark.deep
+def test_successor_without_osds_keeps_its_replacement_open_although_ceph_heals(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED, "abcd") as lab, lab.writing():
+        prepared = lab.before("a")
+        lab.replace("a", "e", wipe=True)
+        lab.purge("a", "e", prepared)
+        lab.settle()
+        refused = lab.after("a", "e", prepared, attempts=2)
+        assert not refused.ok
+        assert "0 of 1 OSDs running on Node e" in refused.text
+
+        lab.provision("e")
+        assert lab.after("a", "e", prepared).ok
+        lab.settle()
 
 
 @pytest.mark.deep
@@ -161,7 +181,7 @@ def test_nothing_is_purged_while_a_second_osd_hangs_or_is_down(tmp_path: Path) -
         assert lab.osds().keys() == everything
 
         lab.start("b")
-        assert lab.after("a", "a", prepared).ok
+        lab.purge("a", "a", prepared)
         lab.provision("a")
         lab.settle()
 

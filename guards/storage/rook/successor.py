@@ -1,0 +1,105 @@
+"""Which OSDs a successor has, and why it may lack some. No I/O."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from guards.shared.remedies import Remedy, Step, inspection, safe
+from guards.storage.capacity import Capacity
+from guards.storage.rook.maps import Osd, OsdMap, named
+from guards.storage.rook.objects import HOSTNAME, OSDS, OsdDeployment, Recorded
+from guards.storage.steps import Refused
+
+WIPING = "docs/storage.md#how-to-wipe-a-disk"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Successor:
+    namespace: str
+    node: str
+    """Empty after a scale-down."""
+    labels: Mapping[str, str]
+    deployments: Sequence[OsdDeployment]
+    """Those of all Nodes."""
+    listed: frozenset[str] | None
+    """The CephCluster's `storage.nodes`. None if it does not choose its Nodes by name."""
+
+    @property
+    def own(self) -> list[OsdDeployment]:
+        return [each for each in self.deployments if each.is_on(self.labels)]
+
+    def kubectl(self, arguments: str) -> str:
+        return f"kubectl -n {self.namespace} {arguments}"
+
+
+def capacity(successor: Successor, current: OsdMap, recorded: Recorded) -> Capacity:
+    """Count the new OSDs that take data on the successor, and the recorded ones that are back."""
+    new = current.having({each.uuid for each in successor.own}.difference(recorded.osds))
+    running = [each for each in (*current.having(recorded.osds), *(one for one in new if one.has_data)) if each.up]
+    causes = tuple(_causes(successor, current, recorded, {each.uuid for each in running}))
+    return Capacity(f"OSDs running on Node {successor.node}", len(running), len(recorded.osds), causes)
+
+
+def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: set[str]) -> Iterator[Remedy]:
+    idle = [each for each in successor.own if each.uuid not in running]
+    purged = [each for each in idle if each.uuid in recorded.osds and not current.having([each.uuid])]
+    yield from _listing(successor)
+    if purged:
+        names = " ".join(each.name for each in purged)
+        cause = "Rook has found a purged OSD again, so its disk was not wiped completely"
+        find = Step(f"{cause}. Look up its ROOK_BLOCK_PATH", successor.kubectl(f"describe deployment {names}"))
+        delete = successor.kubectl(f"delete deployment {names}")
+        yield safe(f"wipe only that disk ({WIPING}), and delete its Deployment", delete, find)
+    elif idle:
+        describe = successor.kubectl(f"describe deployment {' '.join(each.name for each in idle)}")
+        yield inspection("find out why a new OSD is not up and in", describe)
+    else:
+        text = f"see whether Rook skips a disk because it is not wiped completely ({WIPING}), or is filtered out"
+        yield inspection(text, _preparation(successor))
+    describe = f"kubectl describe node {successor.node}"
+    yield inspection("see whether the Node's labels and taints fit the CephCluster's placement", describe)
+    yield _restart(successor)
+
+
+def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) -> Refused:
+    """Return why kept OSDs are not back. Purging is offered only if nothing known keeps them from their disks."""
+    cause, uuids = f"{named(missing)} of Node {old_node} has not returned", {each.uuid for each in missing}
+    theirs = [each for each in successor.deployments if each.uuid in uuids]
+    if successor.node and (pinned := [each for each in theirs if each not in successor.own]):
+        cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node}"
+        return Refused(cause, remedies=[_moving(successor, pinned)])
+    if not theirs and (listing := list(_listing(successor))):
+        return Refused(f"{cause}, and has no Deployment", remedies=listing)
+    numbers = ",".join(str(each.number) for each in missing)
+    pods = successor.kubectl(f"describe pods -l '{OSDS},osd in ({numbers})'")
+    remedies = [inspection("find out why it does not start", pods)]
+    if not theirs:
+        remedies = [inspection("see whether Rook finds its disk", _preparation(successor)), _restart(successor)]
+    purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
+    lost = "only if its disk is certainly lost, and `ceph status` shows every placement group active, purge it"
+    return Refused(cause, remedies=[*remedies, Remedy(lost, purge)])
+
+
+def _moving(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
+    """Rook neither re-pins a Deployment, nor creates one for an OSD whose number has one."""
+    delete = successor.kubectl(f"delete deployment {' '.join(each.name for each in pinned)}")
+    steps = [step for each in _listing(successor) for step in each.steps]
+    steps += [Step("delete the Deployment, which keeps the data, so that Rook finds the disk on the new Node", delete)]
+    hosts = sorted({each.host for each in pinned})
+    remove = " && ".join(successor.kubectl(f"exec deploy/rook-ceph-tools -- ceph osd crush rm {one}") for one in hosts)
+    return safe("once the OSD is up, remove the empty CRUSH host", remove, *steps)
+
+
+def _listing(successor: Successor) -> Iterator[Remedy]:
+    hostname = successor.labels.get(HOSTNAME, successor.node)
+    if successor.node and successor.listed is not None and successor.listed.isdisjoint({hostname, successor.node}):
+        text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
+        yield safe(text, successor.kubectl("edit cephcluster"))
+
+
+def _preparation(successor: Successor) -> str:
+    return successor.kubectl("logs -l app=rook-ceph-osd-prepare --prefix --tail=50")
+
+
+def _restart(successor: Successor) -> Remedy:
+    restart = successor.kubectl("rollout restart deployment rook-ceph-operator")
+    return safe("restart Rook's operator, so that it looks at the disks again", restart)

@@ -1,0 +1,107 @@
+"""Which OSDs count as a successor's, and the advice if some are missing."""
+
+import pytest
+
+from guards.shared.storage import Disks
+from guards.storage.capacity import Capacity, shortage
+from guards.storage.pod import LONGEST_MESSAGE
+from guards.storage.rook import steps, toolbox
+from guards.storage.steps import Refused
+from tests.guards.storage.rook.samples import osd_deployment
+from tests.guards.storage.rook.scripted import RECORD, Scripted, osd
+
+LONG = "worker-0123456789.rack-12.example.org"
+
+
+@pytest.fixture
+def ceph(monkeypatch: pytest.MonkeyPatch) -> Scripted:
+    """Node `a` has been replaced by `d`."""
+    scripted = Scripted()
+    scripted.objects["Node"] = [{"metadata": {"name": "d", "labels": {"kubernetes.io/hostname": "d.lab"}}}]
+    monkeypatch.setattr(toolbox, "execute", scripted.execute)
+    return scripted
+
+
+def purged(ceph: Scripted) -> Scripted:
+    del ceph.osds[0], ceph.objects["Deployment"][0]
+    return ceph
+
+
+def lists(ceph: Scripted, *names: str, **more: bool) -> None:
+    ceph.objects["CephCluster"][0]["spec"] = {"storage": {"nodes": [{"name": each} for each in names], **more}}
+
+
+def counted(ceph: Scripted, successor: str = "d") -> Capacity:
+    (found,) = steps.capacity(ceph.call(successor=successor), RECORD)
+    return found
+
+
+def kept_refusal(ceph: Scripted, successor: str = "d") -> str:
+    with pytest.raises(Refused) as refusal:
+        steps.await_return(ceph.call(Disks.KEPT, successor=successor), RECORD)
+    return str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    ("hostname", "fields", "found"),
+    [("d.lab", {}, 1), ("b.lab", {}, 0), ("", {}, 0), ("d.lab", {"up": False}, 0), ("d.lab", {"in": 0}, 0)],
+    ids=["running", "on another Node", "portable", "down", "out"],
+)
+def test_new_osd_counts_if_it_takes_data_on_the_successor(ceph: Scripted, hostname, fields, found) -> None:
+    purged(ceph).osds.append(osd(3, **fields))
+    ceph.objects["Deployment"].append(osd_deployment(3, "uuid-3", hostname))
+    assert (counted(ceph).found, counted(ceph).wanted) == (found, 1)
+
+
+@pytest.mark.parametrize(("hostname", "up"), [("a.lab", 0), ("a.lab", 1), ("d.lab", 1)])
+def test_recorded_osd_counts_once_wherever_it_runs(ceph: Scripted, hostname: str, up: int) -> None:
+    ceph.osds[0]["up"], ceph.objects["Deployment"][0] = up, osd_deployment(0, "uuid-0", hostname)
+    assert counted(ceph).found == up
+
+
+@pytest.mark.parametrize(
+    ("names", "more", "first"),
+    [
+        (["a.lab"], {}, "edit cephcluster"),
+        (["d.lab"], {}, "app=rook-ceph-osd-prepare"),
+        (["a.lab"], {"useAllNodes": True}, "app=rook-ceph-osd-prepare"),
+        ([], {}, "app=rook-ceph-osd-prepare"),
+    ],
+)
+def test_node_list_is_the_first_cause_only_if_it_lacks_the_successor(ceph: Scripted, names, more, first) -> None:
+    lists(purged(ceph), *names, **more)
+    causes = counted(ceph).causes
+    assert first in causes[0].command
+    assert all(each.command for each in causes)
+
+
+@pytest.mark.parametrize(("uuid", "verb"), [("uuid-0", "delete"), ("unknown", "describe"), ("uuid-1", "logs")])
+def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, verb) -> None:
+    purged(ceph).objects["Deployment"].append(osd_deployment(0, uuid, "d.lab"))
+    assert counted(ceph).causes[0].command.split()[3] == verb
+
+
+def test_longest_advice_fits_into_the_runs_message(ceph: Scripted) -> None:
+    lists(purged(ceph), "a.lab")
+    ceph.objects["Deployment"].append(osd_deployment(0, "uuid-0", LONG))
+    values = {"machine": "production-workers-abcde-fghij", "successor_node": LONG}
+    cause, remedies = shortage(ceph.call().entry, values, [counted(ceph, LONG)], {})
+    assert len(str(Refused(cause, remedies=remedies))) <= LONGEST_MESSAGE
+
+
+def test_kept_disk_under_a_new_name_is_moved_and_never_purged(ceph: Scripted) -> None:
+    lists(ceph, "a.lab")
+    message = kept_refusal(ceph)
+    commands = ("edit cephcluster", "delete deployment rook-ceph-osd-0", "ceph osd crush rm a-lab")
+    assert sorted(commands, key=message.index) == list(commands)
+    assert "purge" not in message
+
+    del ceph.objects["Deployment"][0]
+    assert kept_refusal(ceph).endswith("edit cephcluster")
+    lists(ceph, "d.lab")
+    assert kept_refusal(ceph).index("rook-ceph-osd-prepare") < kept_refusal(ceph).index("purge-osd")
+
+
+def test_kept_osd_of_a_slot_that_was_scaled_away_is_not_moved(ceph: Scripted) -> None:
+    lists(ceph, "a.lab")
+    assert "delete deployment" not in kept_refusal(ceph, "")
