@@ -29,7 +29,7 @@ def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
 
 
 def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield an outcome for each last copy that a `storage` entry finds on the pool's machines."""
+    """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
     found = context.once(systems)
     last = found if isinstance(found, str) else [each for system in found for each in system.last]
     return _outcomes(context, pool, "last-copy", last)
@@ -67,6 +67,7 @@ def _uncovered(context: Context) -> list[LastCopy] | str:
             claim,
             f"claim {claim} is on a disk of Node {node}, and no storage entry covers it",
             (safe(fix.format(claim)),),
+            "local-volume",
         )
         for node, claim in ((each.node, each.volume.claim) for each in volumes)
         if claim not in covered
@@ -82,4 +83,6 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
         return
     for machine in living(context.snapshot.machines_in(pool)):
         for each in (each for each in found if each.node == machine.node):
-            yield Outcome(rule, Status.FAILED, str(pool), each.name, each.text, machine.name, remedies=each.remedies)
+            yield Outcome(
+                each.rule, Status.FAILED, str(pool), each.name, each.text, machine.name, remedies=each.remedies
+            )

@@ -27,8 +27,12 @@ class Probe(StrEnum):
     """Not a key of `preconditions`: any entry of `storage` enables it."""
 
 
-PER_MACHINE: dict[Probe, RuleId] = {Probe.LOCAL_VOLUMES: "local-volume", Probe.STORAGE: "last-copy"}
-"""The probes whose outcomes hold only the machine that has the data, each with its rule."""
+PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
+    Probe.LOCAL_VOLUMES: ("local-volume",),
+    Probe.STORAGE: ("last-copy", "storage-setup"),
+}
+"""The probes whose outcomes hold only the machine that has the data, each with its rules."""
+PER_MACHINE_RULES = tuple(rule for rules in PER_MACHINE.values() for rule in rules)
 
 
 def parse_probes(text: str) -> dict[Probe, str]:

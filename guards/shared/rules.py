@@ -24,6 +24,7 @@ RuleId = Literal[
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
+    "storage-setup",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -236,6 +237,7 @@ PRECONDITIONS = {
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
     "local-volume": "a machine has a bound node-local volume that no `storage` entry covers; holds only that machine",
     "last-copy": "a machine has data of a `storage` entry that may have no other copy; holds only that machine",
+    "storage-setup": "the setup of a storage system would stop a machine's drain or steps; holds only that machine",
 }
 """A description of each way in which a precondition can fail, keyed by rule ID.
 

@@ -5,12 +5,13 @@ from importlib import import_module
 
 from guards.kube.api.client import Client
 from guards.shared.remedies import Remedy
+from guards.shared.rules import RuleId
 from guards.shared.storage import Entry
 
 
 @dataclass(frozen=True, slots=True)
 class LastCopy:
-    """Data that would have no copy left if one Node's disks were wiped."""
+    """Data that would have no copy left if one Node's disks were wiped, or another reason to hold that Node."""
 
     node: str
     name: str
@@ -18,6 +19,8 @@ class LastCopy:
     text: str
     """The object and the cause. It stays the same while the cause lasts."""
     remedies: tuple[Remedy, ...] = ()
+    rule: RuleId = "last-copy"
+    """`storage-setup` if nothing would be lost, but the Node's drain or steps could not finish."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -89,7 +89,7 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
     selects.
     """
     found: dict[Obstacle, set[str]] = {}
-    refusals = {str(each): _refusal(each, [pod for pod in pods if each.selects(pod)]) for each in budgets}
+    refusals = {str(each): _refusal(each, pods) for each in budgets}
     for pod in filter(_needs_a_budget, pods):
         selecting = sorted((each for each in budgets if each.selects(pod)), key=str)
         if not selecting:
@@ -136,7 +136,7 @@ def _allows_now(budget: Budget) -> bool:
     return budget.observed and budget.allowed > 0
 
 
-def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
+def _refusal(budget: Budget, pods: Sequence[Pod]) -> Obstacle | None:
     """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
 
     None if it would allow one.
@@ -156,27 +156,34 @@ def _refusal(budget: Budget, selected: Sequence[Pod]) -> Obstacle | None:
             "expects no pods and allows no eviction",
             safe(f"set minAvailable of {name} to a number"),
         )
-    alive = [pod for pod in selected if pod.phase not in _FINISHED]
+    alive = [pod for pod in pods if budget.selects(pod) and pod.phase not in _FINISHED]
     at_best = len(alive) if budget.counts_pods else budget.expected + sum(not pod.controller for pod in alive)
     if at_best > budget.desired:
         return None
     cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
     return Obstacle(
-        name, Status.FAILED, cause, safe(_lifted(budget, alive) or f"add a replica, or relax the budget {name}")
+        name, Status.FAILED, cause, safe(_lifted(budget, alive, pods) or f"add a replica, or relax the budget {name}")
     )
 
 
-def _lifted(budget: Budget, pods: Sequence[Pod]) -> str:
+def _lifted(budget: Budget, selected: Sequence[Pod], pods: Sequence[Pod]) -> str:
     """Return the advice for a budget that an operator owns and that nobody can relax. Empty for any other."""
-    owners, waiver = {pod.controller for pod in pods}, f"disruption-budget/{budget.namespace}"
+    owners, waiver = {pod.controller for pod in selected}, f"disruption-budget/{budget.namespace}"
     if owners == {"InstanceManager"}:
         return (
             "Longhorn's operator lifts it during the drain unless the Node has a last replica, so add a `storage` "
             f"entry of kind longhorn, or waive {waiver}/instance-manager-* for all Nodes"
         )
     if owners == {"Cluster"} and budget.name.endswith("-primary"):
+        database = budget.name.removesuffix("-primary")
+        instances = (pod for pod in pods if (pod.namespace, pod.controller) == (budget.namespace, "Cluster"))
+        if sum(pod.labels.get("cnpg.io/cluster") == database for pod in instances) < 2:
+            return (
+                f"raise spec.instances of PostgreSQL Cluster {budget.namespace}/{database} to 2, so that it can switch "
+                "over, or accept an outage and set its spec.enablePDB to false"
+            )
         return (
-            "CloudNativePG's operator lifts it by a switchover if the database has another instance, so add a "
-            f"`storage` entry of kind cloudnativepg, or waive {waiver}/*-primary"
+            "CloudNativePG's operator lifts it by a switchover, so add a `storage` entry of kind cloudnativepg, or "
+            f"waive {waiver}/*-primary"
         )
     return ""

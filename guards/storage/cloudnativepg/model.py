@@ -27,6 +27,8 @@ class Cluster:
     uid: str
     instances: int
     hibernated: bool
+    guards_primary: bool
+    """Whether the operator keeps a PodDisruptionBudget that lets no primary be evicted."""
     primary: str
     target: str
     """The instance that is to be primary, or `pending` during a failover."""

@@ -9,6 +9,7 @@ from guards.kube.fields import (
     annotation,
     at,
     controller,
+    flag,
     instant,
     is_deleting,
     items,
@@ -85,8 +86,18 @@ def _cluster(item: Object) -> Cluster:
         uid=required(item, "metadata", "uid"),
         instances=replicas(item, "spec", "instances"),
         hibernated=annotation(item, HIBERNATION) == "on",
+        guards_primary=_guards_primary(item),
         primary=text(item, "status", "currentPrimary"),
         target=text(item, "status", "targetPrimary"),
         switching=text(item, "status", "phase") in ("Switchover in progress", "Failing over"),
         answering=frozenset(name for name in reported if whole(reported, name, "timeLineID")),
+    )
+
+
+def _guards_primary(cluster: Object) -> bool:
+    """A maintenance window that reuses the claims also lifts the budget of a single instance."""
+    window = mapping(cluster, "spec", "nodeMaintenanceWindow")
+    lifted = flag(window, "inProgress") and window.get("reusePVC") is not False
+    return at(cluster, "spec", "enablePDB") is not False and not (
+        lifted and replicas(cluster, "spec", "instances") == 1
     )

@@ -23,6 +23,10 @@ _HEALTHY = (
 _EVERY_CLAIM = (
     "it can delete the claims of every namespace, and with them their data. To limit it, set the entry's namespace"
 )
+_EVERY_VOLUME = (
+    "PersistentVolumes have no namespace, so it can delete those of any application. One that is bound goes only "
+    "once its claim is deleted"
+)
 
 
 def profile(entry: Entry) -> Profile:
@@ -63,5 +67,5 @@ def _deletions(namespace: str) -> tuple[Grant, ...]:
     return (
         Grant("", ("persistentvolumeclaims", "pods"), ("delete",), namespace, amounts_to_admin=everywhere),
         Grant("batch", ("jobs",), ("delete",), namespace),
-        Grant("", ("persistentvolumes",), ("delete",)),  # a finalizer keeps one that is bound
+        Grant("", ("persistentvolumes",), ("delete",), amounts_to_admin=_EVERY_VOLUME),
     )

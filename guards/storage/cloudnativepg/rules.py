@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 from datetime import timedelta
 
-from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.remedies import Remedy, Risk, inspection, safe
 from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, Recorded, State
 from guards.storage.cloudnativepg.profile import HIBERNATION
 from guards.storage.copies import LastCopy
@@ -54,6 +54,17 @@ def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tup
     if not any(state.serves(each) for each in others):
         return "which has no Ready instance elsewhere", wait
     return None
+
+
+def blocked_drains(state: State) -> Iterator[LastCopy]:
+    """Yield the Node of each single instance whose budget blocks the drain for ever, wherever its volumes are."""
+    for cluster in state.clusters:
+        pod = state.pods.get(_primary(cluster))
+        if cluster.instances == 1 and cluster.guards_primary and pod and pod.node:
+            text = f"PostgreSQL Cluster {cluster} has one instance, so its budget blocks the drain of Node {pod.node}"
+            more = safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=2))
+            outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
+            yield LastCopy(pod.node, str(cluster), text, (more, outage), "storage-setup")
 
 
 def lifted_budgets(state: State) -> frozenset[str]:

@@ -1,4 +1,5 @@
 """Longhorn.
 
-`state` parses its objects and `reading` lists them. `holds`, `wiped`, `kept` and `successor` decide, without I/O.
+`state` parses its objects and `reading` lists them. `holds`, `drains`, `wiped`, `kept` and `successor` decide,
+without I/O.
 """

@@ -4,14 +4,14 @@ from guards.kube.api.client import Client
 from guards.shared.storage import Disks, Entry
 from guards.storage.copies import Copies
 from guards.storage.longhorn import holds
+from guards.storage.longhorn.drains import blocked_drains
 from guards.storage.longhorn.profile import DRAIN_POLICY, OFFLINE_REBUILDING
 from guards.storage.longhorn.reading import read_setting, read_state
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace)
-    if entry.disks is Disks.WIPED:
-        last = holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING) == "true")
-    else:
-        last = holds.when_kept(state, read_setting(reader, entry.namespace, DRAIN_POLICY))
+    kept = entry.disks is Disks.KEPT
+    last = [] if kept else list(holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING)))
+    last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
     return Copies(frozenset(each.claim for each in state.volumes.values() if each.claim), tuple(last))

@@ -3,50 +3,38 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from guards.shared.remedies import Remedy, Risk, Step, inspection, safe
+from guards.shared.remedies import Remedy, Step, inspection, safe
 from guards.storage.copies import LastCopy
 from guards.storage.longhorn.changes import kubectl, merge_command
-from guards.storage.longhorn.profile import DRAIN_POLICY
-from guards.storage.longhorn.state import Replica, State, Volume
+from guards.storage.longhorn.profile import SINGLE_REPLICAS
+from guards.storage.longhorn.state import Replica, State, Volume, setting_for
 
-_BLOCKS = "block-if-contains-last-replica"
 _REBUILD = {"offlineRebuilding": "enabled"}
 
 
-def when_wiped(state: State, rebuilds_offline: bool) -> Iterator[LastCopy]:
+def when_wiped(state: State, rebuilds_offline: str) -> Iterator[LastCopy]:
     """`rebuilds_offline` is Longhorn's global setting, which a volume can override."""
-    for volume, replicas in _in_use(state):
+    for volume, replicas in in_use(state):
         copies = [each.node for each in replicas if state.is_copy(each)]
-        rebuilds = {"enabled": True, "disabled": False}.get(volume.offline_rebuilding, rebuilds_offline)
+        by_default = setting_for(volume, rebuilds_offline) == "true"
+        rebuilds = {"enabled": True, "disabled": False}.get(volume.offline_rebuilding, by_default)
         for node in sorted({each.node for each in replicas}):
             if not set(copies) - {node}:
-                yield _hold(node, volume, "has no healthy replica on another Node", _spread(state, volume))
+                yield hold(
+                    node, volume, "has no healthy replica on another Node", spread(state, volume), *_loss(volume)
+                )
             elif volume.state == "detached" and not rebuilds:
                 enable = merge_command(state.namespace, "volumes", volume.name, {"spec": _REBUILD})
                 fix = safe(f"let Longhorn rebuild {volume} while it is detached", enable)
-                yield _hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
+                yield hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
             elif volume.state == "detached" and node in copies and len(copies) < volume.replicas:
-                yield _hold(node, volume, "is detached and lacks a replica", _why(state, volume))
+                yield hold(node, volume, "is detached and lacks a replica", _why(state, volume))
         if volume.sharded:
             for node in sorted(name for name, each in state.nodes.items() if each.disks):
-                yield _hold(node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
+                yield hold(node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
 
 
-def when_kept(state: State, drain_policy: str) -> Iterator[LastCopy]:
-    """A kept disk loses nothing. But by default, Longhorn blocks the drain of a last replica for ever."""
-    if drain_policy not in (_BLOCKS, ""):
-        return
-    allow = merge_command(state.namespace, "settings", DRAIN_POLICY, {"value": "allow-if-replica-is-stopped"})
-    for volume, replicas in _in_use(state):
-        copies = {each.node for each in replicas if state.is_copy(each)}
-        if len(copies) == 1:
-            stop = Step(f"accept an outage, and stop the workload of {volume}")
-            outage = Remedy("allow the drain", allow, Risk.SAFEGUARDS, (stop,))
-            text = "has its last replica here, which blocks the drain"
-            yield _hold(copies.pop(), volume, text, _spread(state, volume), outage)
-
-
-def _in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
+def in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
     """Return each volume with those of its replicas that may hold data."""
     replicas = defaultdict(list)
     for each in state.replicas:
@@ -55,7 +43,7 @@ def _in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
     return [(volume, replicas[name]) for name, volume in sorted(state.volumes.items()) if not volume.deleting]
 
 
-def _spread(state: State, volume: Volume) -> Remedy:
+def spread(state: State, volume: Volume) -> Remedy:
     """Return how a volume gets a replica on another Node."""
     if volume.faulted:
         return inspection(
@@ -72,10 +60,15 @@ def _spread(state: State, volume: Volume) -> Remedy:
     return safe(f"give {volume} a replica on another Node", patch, *first)
 
 
+def _loss(volume: Volume) -> Iterator[Remedy]:
+    if volume.replicas == 1:
+        yield Remedy(f"if a database keeps the data of {volume} on other Nodes too, follow {SINGLE_REPLICAS}")
+
+
 def _why(state: State, volume: Volume) -> Remedy:
     replicas = kubectl(state.namespace, "get", "replicas", "-l", f"longhornvolume={volume.name}")
     return inspection(f"wait for the rebuild of {volume}, which needs a Ready Node with room", replicas)
 
 
-def _hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> LastCopy:
+def hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> LastCopy:
     return LastCopy(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}", remedies)

@@ -10,6 +10,7 @@ GROUP, VERSION = "longhorn.io", "v1beta2"
 MANAGER = "longhorn-manager"
 """The name of the DaemonSet that writes every status, and the `app` label of its pods."""
 DRAIN_POLICY, OFFLINE_REBUILDING = "node-drain-policy", "offline-replica-rebuilding"
+SINGLE_REPLICAS = "docs/storage.md#a-database-on-single-replicas"
 
 # A detached volume reports nothing about its replicas. `holds` judges those.
 _VOLUMES = (
@@ -42,7 +43,13 @@ def profile(entry: Entry) -> Profile:
         waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
         reads=(
             Grant(GROUP, ("nodes", "replicas", "volumes"), ("list",), namespace),
-            Grant(GROUP, ("settings",), ("get",), namespace, (OFFLINE_REBUILDING if wiped else DRAIN_POLICY,)),
+            Grant(
+                GROUP,
+                ("settings",),
+                ("get",),
+                namespace,
+                (DRAIN_POLICY, OFFLINE_REBUILDING) if wiped else (DRAIN_POLICY,),
+            ),
             Grant("", ("pods",), ("list",), namespace),
             Grant("", ("nodes",), ("list",)),
             *(HEARTBEATS if wiped else ()),

@@ -1,5 +1,6 @@
 """Longhorn's objects as frozen facts, and which of them count as evidence."""
 
+import json
 import posixpath
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -89,7 +90,11 @@ class Volume:
     faulted: bool
     strict_local: bool
     sharded: bool
+    engine: str
     offline_rebuilding: str
+    node_tags: frozenset[str]
+    disk_tags: frozenset[str]
+    """The tags that a Node and a disk need for one of its replicas."""
     deleting: bool
 
     def __str__(self) -> str:
@@ -153,6 +158,15 @@ def refreshed(nodes: Mapping[str, datetime], managers: Mapping[str, datetime], n
     )
 
 
+def setting_for(volume: Volume, value: str) -> str:
+    """Return a setting's value for a volume. Some releases store a JSON object with a value for each data engine."""
+    try:
+        by_engine = json.loads(value)
+    except ValueError:
+        return value
+    return str(by_engine.get(volume.engine, "")) if isinstance(by_engine, dict) else value
+
+
 def path_of(spec: Object) -> str:
     return posixpath.normpath(text(spec, "path"))
 
@@ -212,6 +226,9 @@ def read_volume(item: Object) -> Volume:
         faulted=text(item, "status", "robustness") == "faulted",
         strict_local=text(item, "spec", "dataLocality") == "strict-local",
         sharded=text(item, "spec", "dataLayout", "type") == "sharded",
+        engine=text(item, "spec", "dataEngine") or "v1",
         offline_rebuilding=text(item, "spec", "offlineRebuilding"),
+        node_tags=frozenset(texts(item, "spec", "nodeSelector")),
+        disk_tags=frozenset(texts(item, "spec", "diskSelector")),
         deleting=is_deleting(item),
     )

@@ -7,11 +7,12 @@ Inheriting comes first, because only then can a disk that survived show its UUID
 from collections.abc import Iterable
 
 from guards.kube.ports import Object
+from guards.shared.remedies import Remedy, inspection
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, Patch, command, commands, kubectl, merge_command
-from guards.storage.longhorn.profile import MANAGER
+from guards.storage.longhorn.profile import MANAGER, SINGLE_REPLICAS
 from guards.storage.longhorn.record import Recorded
-from guards.storage.longhorn.state import INHERITED, SETTLE, Node, State, is_block, path_of
+from guards.storage.longhorn.state import INHERITED, SETTLE, Node, Replica, State, is_block, path_of
 from guards.storage.steps import Refused
 
 
@@ -75,11 +76,10 @@ def _replicas(state: State, dead: set[str]) -> list[Change]:
             f"Next: {kubectl(state.namespace, 'describe', 'replicas', *running)}"
         )
     if volumes := state.without_copy(left):
-        raise Refused(
-            f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}. Next: bring "
-            "back a Node that has one, or delete these volumes and restore their backups. To see the replicas: "
-            f"{kubectl(state.namespace, 'get', 'replicas')}"
-        )
+        cause = f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}"
+        look = inspection("bring back a Node or disk that has one", kubectl(state.namespace, "get", "replicas"))
+        restore = Remedy("delete these volumes, and restore their backups")
+        raise Refused(cause, remedies=(look, *_recreation(state, left), restore))
     if lost and not left:
         names = [each.name for each in lost]
         raise Refused(
@@ -87,6 +87,18 @@ def _replicas(state: State, dead: set[str]) -> list[Change]:
             f"Next: {kubectl(state.namespace, 'describe', 'replicas', *names)}"
         )
     return [changes.delete_replica(each) for each in left]
+
+
+def _recreation(state: State, lost: list[Replica]) -> list[Remedy]:
+    """Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go."""
+    volumes = (state.volumes[each.volume] for each in lost if each.used and each.volume in state.volumes)
+    single = next((each for each in volumes if each.replicas == 1 and each.claim and not each.deleting), None)
+    if single is None:
+        return []
+    text = (
+        f"if {single.claim} is of a database with a Ready primary elsewhere, destroy its instance ({SINGLE_REPLICAS})"
+    )
+    return [Remedy(text, f"kubectl cnpg destroy -n {single.claim.partition('/')[0]} CLUSTER INSTANCE")]
 
 
 def _disks(state: State, old: Recorded, dead: set[str]) -> list[Change]:

@@ -12,8 +12,9 @@ from guards.kube.ports import Object
 from guards.shared.remedies import safe
 from guards.shared.storage import Disks, Entry
 from guards.storage.copies import Copies, LastCopy
-from guards.storage.rook.objects import DEPLOYMENT, MONITORS, OSDS
-from guards.storage.volumes import POD
+from guards.storage.rook import setup
+from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, MONITORS, OSDS, TOOLBOX, Daemon, daemon, health
+from guards.storage.volumes import POD, is_ready
 
 POOL_OWNERS = (
     Kind("CephBlockPool", "ceph.rook.io", "cephblockpools", ("v1",)),
@@ -30,12 +31,19 @@ def copies(entry: Entry, reader: Client) -> Copies:
     namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
     apps = (MONITORS,) if wiped else (MONITORS, OSDS)
     claims = [name for app in apps for each in reader.list(DEPLOYMENT, namespace, app, _claims) for name in each]
-    last = list(lost_quorums(namespace, _nodes(reader, namespace, MONITORS)))
+    monitors, osds = _daemons(reader, namespace, MONITORS), Counter(e.node for e in _daemons(reader, namespace, OSDS))
+    last = list(lost_quorums(namespace, Counter(each.node for each in monitors)))
     if wiped:
-        osds = _nodes(reader, namespace, OSDS)
         for kind in POOL_OWNERS:
             for owner in reader.list(kind, namespace, "", dict):
                 last += lost_pools(kind.name, owner, osds)
+    states = reader.list(CEPH_CLUSTER, namespace, "", health)
+    obstacles = [each for state in states for each in setup.lasting_warnings(namespace, state)]
+    obstacles += setup.stranded_monitors(namespace, monitors)
+    if not any(reader.list(POD, namespace, TOOLBOX, is_ready)):
+        obstacles += [setup.missing_toolbox(namespace)]
+    for name, text, remedies in obstacles:
+        last += (LastCopy(node, f"{namespace}/{name}", text, remedies, "storage-setup") for node in sorted(osds))
     return Copies(frozenset(f"{namespace}/{name}" for name in claims), tuple(last))
 
 
@@ -76,7 +84,14 @@ def _claims(deployment: Object) -> list[str]:
     return [each["persistentVolumeClaim"]["claimName"] for each in volumes if "persistentVolumeClaim" in each]
 
 
-def _nodes(reader: Client, namespace: str, app: str) -> Counter[str]:
-    """Count an app's pods on each Node, without the canaries that Rook schedules before it places a monitor."""
-    nodes = reader.list(POD, namespace, f"{app},!mon_canary", lambda pod: pod["spec"].get("nodeName", ""))
-    return Counter(filter(None, nodes))
+def _daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
+    """Return each daemon of an app that has a Node, without the canaries that Rook schedules before a monitor.
+
+    A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the
+    data is then still on its Node.
+    """
+    pods = [each for each in reader.list(POD, namespace, f"{app},!mon_canary", daemon) if each.node]
+    running = [each for each in pods if not each.finished]
+    names = {each.name for each in running}
+    stopped = {(each.name, each.node): each for each in pods if each.name not in names}
+    return [*running, *stopped.values()]

@@ -4,8 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from guards.kube.access import Kind
-from guards.kube.fields import flag, items, text
+from guards.kube.fields import flag, items, label, mapping, text, texts
 from guards.kube.ports import Object
+from guards.storage.volumes import is_ready
 
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 CEPH_CLUSTER = Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",))
@@ -45,6 +46,51 @@ def osd_deployment(item: Object) -> OsdDeployment:
         on_claim="ceph.rook.io/pvc" in head["labels"],
         running=bool(item.get("status", {}).get("readyReplicas")),
     )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Daemon:
+    """A pod of a monitor or an OSD."""
+
+    name: str
+    """Ceph's name of the daemon, such as `a` or `3`."""
+    node: str
+    ready: bool
+    finished: bool
+    address: str
+    """The address that it announces on the host network. Empty on the pod network."""
+    node_addresses: frozenset[str]
+
+
+def daemon(pod: Object) -> Daemon:
+    arguments = (word.partition("=") for box in items(pod, "spec", "containers") for word in texts(box, "args"))
+    announced = next((value for option, _, value in arguments if option == "--public-addr"), "")
+    addresses = text(pod, "status", "hostIP"), *(text(each, "ip") for each in items(pod, "status", "hostIPs"))
+    return Daemon(
+        name=label(pod, "ceph_daemon_id") or "",
+        node=text(pod, "spec", "nodeName"),
+        ready=is_ready(pod),
+        finished=text(pod, "status", "phase") in ("Succeeded", "Failed"),
+        address=announced if flag(pod, "spec", "hostNetwork") else "",
+        node_addresses=frozenset(filter(None, addresses)),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    """What Rook has last read from Ceph."""
+
+    cluster: str
+    """The CephCluster's name."""
+    status: str
+    codes: Mapping[str, str]
+    """The message of each health code, muted or not."""
+
+
+def health(cluster: Object) -> Health:
+    details = mapping(cluster, "status", "ceph", "details")
+    codes = {code: text(details, code, "message") for code in sorted(details)}
+    return Health(text(cluster, "metadata", "name"), text(cluster, "status", "ceph", "health"), codes)
 
 
 def listed_nodes(cluster: Object) -> frozenset[str] | None:

@@ -79,6 +79,8 @@ _WIPED = {
 }
 _KEPT = {
     Phase.BEFORE_MACHINE: Step("record the OSDs, and set noout on them", changes=True),
-    Phase.AFTER_MACHINE: Step("wait for the OSDs, and clear noout", changes=True),
+    Phase.AFTER_MACHINE: Step(
+        "wait for the OSDs, which you must move if the Node's name changes, and clear noout", changes=True
+    ),
     Phase.AFTER_ROLLOUT: Step("clear any noout that is left", changes=True),
 }

@@ -13,6 +13,7 @@ from guards.kube.ports import Object
 from guards.shared.text import printable
 from guards.storage.rook.objects import TOOLBOX
 from guards.storage.rook.pod_exec import Container, Finished, execute
+from guards.storage.rook.setup import missing_toolbox
 from guards.storage.steps import Call, Refused
 from guards.storage.volumes import POD, is_ready
 
@@ -67,10 +68,8 @@ def toolbox_of(call: Call) -> Toolbox:
     namespace = call.entry.namespace
     container = next(filter(None, call.reader.list(POD, namespace, TOOLBOX, _ready_container)), None)
     if container is None:
-        raise Refused(
-            f"no toolbox pod ({TOOLBOX}) is Ready in {namespace}. Next: apply Rook's toolbox.yaml, "
-            "or set toolbox.enabled in the chart rook-ceph-cluster"
-        )
+        _, cause, remedies = missing_toolbox(namespace)
+        raise Refused(cause, remedies=remedies)
     endpoint = call.changer().connection.endpoint
     return Toolbox(namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
 

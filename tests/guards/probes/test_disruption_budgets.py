@@ -172,7 +172,7 @@ def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or
     ("name", "owner", "advice"),
     [
         ("instance-manager-0f3c", "InstanceManager", "disruption-budget/apps/instance-manager-*"),
-        ("orders-primary", "Cluster", "disruption-budget/apps/*-primary"),
+        ("orders-primary", "Cluster", "enablePDB"),
         ("orders", "Cluster", "add a replica"),
         ("orders-primary", "StatefulSet", "add a replica"),
     ],
@@ -180,3 +180,11 @@ def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or
 def test_budget_that_an_operator_lifts_gets_the_pattern_that_waives_it(name: str, owner: str, advice: str) -> None:
     (found,) = obstacles([probe.read_budget(budget(name, {"minAvailable": 1}))], [probe.read_pod(pod(owner=owner))])
     assert (found.status, advice in advised("", [found.fix])) == (Status.FAILED, True)
+
+
+@pytest.mark.parametrize(("other", "advice"), [("orders", "disruption-budget/apps/*-primary"), ("stock", "enablePDB")])
+def test_budget_of_a_primary_is_lifted_only_if_its_own_database_has_another_instance(other: str, advice: str) -> None:
+    primary = pod(owner="Cluster", labels=APP | {"cnpg.io/cluster": "orders"})
+    pods = [probe.read_pod(each) for each in (primary, pod("w-2", owner="Cluster", labels={"cnpg.io/cluster": other}))]
+    (found,) = obstacles([probe.read_budget(budget("orders-primary", {"minAvailable": 1}))], pods)
+    assert advice in found.fix.text

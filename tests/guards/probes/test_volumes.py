@@ -13,7 +13,7 @@ from guards.core.outcomes import Probed, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.probes.prober import Prober
-from guards.shared.preconditions import PER_MACHINE, Probe, parse_probes
+from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
 from guards.shared.storage import encode_storage
 from tests.guards.probes.test_disruption_budgets import budget
 from tests.support.core.builders import NOON
@@ -33,7 +33,7 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     return serve(World(NODES), monkeypatch)
 
 
-@pytest.fixture(params=PER_MACHINE.values())
+@pytest.fixture(params=["local-volume", "last-copy"])
 def put(request: pytest.FixtureRequest, world: World):
     """Return a function that puts data on a machine, so that one of the two rules holds it."""
 
@@ -63,7 +63,7 @@ def probed(**state) -> Poll:
 def held(poll: Poll) -> list[Wait]:
     """Return the waits of these rules for every pending removal, whether or not it is its turn."""
     found = (wait for turn in plan(poll) for each in turn.removals for wait in waits(poll, turn.pool, each))
-    return [each for each in found if each.rule in PER_MACHINE.values()]
+    return [each for each in found if each.rule in PER_MACHINE_RULES]
 
 
 NEVER_READY = {"records": [record("w", "w-1", was_ready=False)], "memory": {"never_ready": {"w-1": NOON}}}
@@ -163,6 +163,16 @@ def test_a_remediation_does_not_delete_a_machine_with_data_even_in_a_pool_that_u
             poll = probed(**state, waive=waive)
             found = against(machine_of(poll, "w-1"), poll, rules=("R-data", "R-successor"))
             assert [waiver in each for each in found] == [True] * expected
+
+
+def test_a_setup_that_blocks_the_drain_holds_its_machine_and_has_its_own_waiver(world):
+    world.cluster("node-w-1")
+    world.objects["clusters", "pg"]["spec"]["enablePDB"] = True
+    poll = probed(w=OLD, waive="last-copy")
+    assert ([(each.key, each.urgent) for each in held(poll)], permitted(poll)) == ([("storage-setup/db/pg", True)], [])
+    assert permitted(probed(w=OLD, waive="last-copy,storage-setup/db/pg"))
+    during = probed(w="old old new", waive="last-copy", records=[record("w", "w-3")])
+    assert [each.urgent for each in held(during)] == [False]
 
 
 def test_an_entry_covers_only_its_own_claims(world):

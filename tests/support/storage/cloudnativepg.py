@@ -64,10 +64,10 @@ class World:
         self.add(VOLUMES, f"pv-{name}", spec=spec | {"claimRef": dict(reference)}, status={"phase": "Bound"})
 
     def cluster(self, *nodes: str, name: str = "pg") -> "World":
-        """Add a healthy Cluster with an instance on each Node. The first is its primary."""
+        """Add a healthy Cluster with an instance on each Node. The first is its primary. A single one has no budget."""
         status = {"phase": "Cluster in healthy state", "readyInstances": len(nodes)}
         status |= {"currentPrimary": f"{name}-1", "targetPrimary": f"{name}-1"}
-        self.add("clusters", name, "db", spec={"instances": len(nodes)}, status=status)
+        self.add("clusters", name, "db", spec={"instances": len(nodes), "enablePDB": len(nodes) > 1}, status=status)
         for serial, node in enumerate(nodes, 1):
             self.instance(f"{name}-{serial}", node)
         return self

@@ -24,7 +24,7 @@ def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outc
     fresh = never_ready(poll)
     names = {m.name for m in machines if m.node and m.name not in fresh and loss_of(poll, m) is not Loss.NOTHING}
     found: list[Outcome] = []
-    for probe, rule in PER_MACHINE.items() if names else ():
+    for probe, (rule, *_) in PER_MACHINE.items() if names else ():
         if (results := poll.snapshot.probed.outcomes.get(probe)) is not None:
             found += [each for each in results if each.pool == str(pool) and each.machine in ("", *names)]
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.memory.observes:
@@ -72,7 +72,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
             remedies += [several(f"make {removal} go first", (commands.mark(poll, m.name) for m in removal.machines))]
         waive = Step(how_to_waive(each.rule, each.name)), Step("stop the run", commands.cli(poll, "stop"))
         remedies += [new_run(commands.submit(poll), *waive, loss=Risk.DATA)]
-        urgent = failed and not (rebuilding and each.rule == "last-copy")
+        urgent = failed and not (rebuilding and each.rule != "local-volume")
         yield Wait(each.rule, text, key=f"{each.rule}/{each.name}", remedies=tuple(remedies), urgent=urgent)
     if more := found[MOST_NAMED:]:
         listing = inspection("list all the volumes", commands.cli(poll, "plan"))

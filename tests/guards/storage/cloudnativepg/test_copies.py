@@ -10,7 +10,7 @@ from guards.shared.check_specs import ObjectCheck
 from guards.shared.sentences import advised
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, copies_of
-from tests.support.storage.cloudnativepg import CLAIMS, KEPT, WIPED, World, ready
+from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, ready
 
 
 def copies(world: World) -> Copies:
@@ -61,6 +61,24 @@ def test_a_single_instance_on_network_storage_is_no_last_copy() -> None:
     assert copies(world).last == ()
 
 
+@pytest.mark.parametrize(
+    ("spec", "blocks"),
+    [
+        ({}, True),
+        ({"enablePDB": False}, False),
+        ({"instances": 2}, False),
+        ({"nodeMaintenanceWindow": {"inProgress": True}}, False),
+        ({"nodeMaintenanceWindow": {"inProgress": True, "reusePVC": False}}, True),
+    ],
+)
+def test_a_single_instance_holds_its_node_while_its_budget_would_block_the_drain(spec: dict, blocks: bool) -> None:
+    world = World().cluster("w1")
+    world.objects["clusters", "pg"]["spec"] = {"instances": 1} | spec
+    found = [each for each in copies(world).last if each.rule == "storage-setup"]
+    patches = [(each.node, fix.command.rpartition(" ")[2]) for each in found for fix in each.remedies]
+    assert patches == [("w1", """'{"spec":{"instances":2}}'"""), ("w1", """'{"spec":{"enablePDB":false}}'""")] * blocks
+
+
 def test_only_the_claims_that_an_existing_cluster_controls_are_covered() -> None:
     world = World().cluster("w1").cluster("w2", name="gone")
     del world.objects[CLAIMS, "pg-1-wal"]["metadata"]["ownerReferences"], world.objects["clusters", "gone"]
@@ -107,8 +125,8 @@ def test_the_read_only_account_only_reads_and_kept_disks_need_no_other() -> None
     assert not any(step.changes for step in profile(KEPT).steps.values())
 
 
-def test_deleting_the_claims_of_every_namespace_needs_consent_and_a_namespace_avoids_it() -> None:
-    narrow = profile(replace(WIPED, namespace="db")).changes
-    assert any(each.amounts_to_admin for each in profile(WIPED).changes)
-    assert not any(each.amounts_to_admin for each in narrow)
-    assert [each.resources for each in narrow if not each.namespace] == [("persistentvolumes",)]
+@pytest.mark.parametrize(("namespace", "asked"), [("", ["persistentvolumeclaims", VOLUMES]), ("db", [VOLUMES])])
+def test_deleting_data_outside_of_one_namespace_needs_consent(namespace: str, asked: list[str]) -> None:
+    grants = profile(replace(WIPED, namespace=namespace)).changes
+    assert [each.resources[0] for each in grants if each.amounts_to_admin] == asked
+    assert [each.resources[0] for each in grants if not each.namespace and "jobs" not in each.resources] == asked

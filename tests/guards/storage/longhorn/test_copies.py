@@ -7,14 +7,16 @@ from guards.shared.storage import Disks
 from guards.storage.longhorn.reading import SETTING
 from tests.guards.storage.longhorn.world import EARLIER, FAST, World
 
+SELECTORS = ("nodeSelector", "diskSelector")
 
-def held(world: World) -> list[str]:
-    return [f"{each.node} {each.name}" for each in world.copies().last]
+
+def held(world: World, rule: str = "last-copy") -> list[str]:
+    return [f"{each.node} {each.name}" for each in world.copies().last if each.rule == rule]
 
 
 def text(world: World) -> str:
     last = world.copies().last[0]
-    return advised(last.text, last.remedies)
+    return advised(last.text, [each for each in last.remedies if each.command])
 
 
 def test_covers_the_claims_that_exist() -> None:
@@ -73,7 +75,15 @@ def test_node_that_is_down_is_held_for_its_last_replica() -> None:
 
 @pytest.mark.parametrize(
     ("setting", "own", "holds"),
-    [(None, "", True), ("false", "ignored", True), ("true", "disabled", True), ("true", "ignored", False)],
+    [
+        (None, "", True),
+        ("false", "ignored", True),
+        ("true", "disabled", True),
+        ("true", "ignored", False),
+        ('{"v1":"true","v2":"false"}', "ignored", False),
+        ('{"v1":"false","v2":"true"}', "ignored", True),
+        ('{"v1":', "ignored", True),
+    ],
 )
 def test_detached_volume_holds_its_machines_unless_it_is_rebuilt(setting: str | None, own: str, holds: bool) -> None:
     world = World()
@@ -121,3 +131,43 @@ def test_kept_disks_hold_only_a_drain_that_longhorn_would_block() -> None:
     assert held(world) == ["w1 app/solo"]
     world.type(text(world).rpartition("; or ")[2])
     assert held(world) == []
+
+
+def test_setting_with_a_value_for_each_engine_is_read_for_the_volumes_own() -> None:
+    world = World()
+    world.volume("idle", "w1", "w2", state="detached", dataEngine="v2")
+    world.add(SETTING, "offline-replica-rebuilding", value='{"v1":"false","v2":"true"}')
+    assert held(world) == []
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize(
+    ("nodes", "spec", "blocked"),
+    [("w1 w2 w3", {}, True), ("w1 w2", {}, False), *(("w1 w2", {key: ["ssd"]}, True) for key in SELECTORS)],
+)
+def test_eviction_holds_the_machines_of_a_volume_that_has_nowhere_to_go(disks, nodes, spec, blocked) -> None:
+    world = World(disks)
+    world.add(SETTING, "node-drain-policy", value="block-for-eviction")
+    world.volume("data", *nodes.split(), **spec)
+    assert held(world, "storage-setup") == [f"{node} app/data" for node in nodes.split()] * blocked
+    if blocked:
+        world.type(text(world))
+    assert world.copies().last == ()
+
+
+@pytest.mark.parametrize(
+    ("policy", "locality", "blocked"),
+    [
+        ("block-if-contains-last-replica", "disabled", True),
+        ("block-for-eviction-if-contains-last-replica", "disabled", False),
+        ("block-for-eviction-if-contains-last-replica", "strict-local", True),
+        ("block-for-eviction", "strict-local", True),
+        ("allow-if-replica-is-stopped", "strict-local", False),
+        ("always-allow", "disabled", False),
+    ],
+)
+def test_last_replica_that_blocks_the_drain_is_reported_apart_from_its_loss(policy, locality, blocked) -> None:
+    world = World()
+    world.add(SETTING, "node-drain-policy", value=policy)
+    world.volume("solo", "w1", dataLocality=locality)
+    assert (held(world), held(world, "storage-setup")) == (["w1 app/solo"], ["w1 app/solo"] * blocked)

@@ -174,12 +174,33 @@ def test_one_last_replica_keeps_all_until_its_volume_is_deleted(world: World, si
     world.volume("solo", "w1")
     world.replicas["solo-w1"]["spec"] |= {"healthyAt": ""} | {sign: EARLIER}
     record = world.replace()
-    assert "volumes solo (claim app/solo). Next:" in world.refusal(record)
+    assert "volumes solo (claim app/solo); next:" in world.refusal(record)
     assert world.writes == []
 
     world.volumes["solo"]["metadata"]["deletionTimestamp"] = EARLIER
     world.discard(record)
     assert set(world.replicas) == {"data-w2"}
+
+
+def test_database_on_single_replicas_gets_its_disk_back_once_its_instance_is_destroyed() -> None:
+    world = World()
+    for number in "123":
+        world.volume(f"pg-{number}", f"w{number}", dataLocality="strict-local")
+    record = world.replace()
+    world.volumes["pg-1"]["status"] |= {"state": "detached", "robustness": "faulted"}
+    message = world.refusal(record)
+    assert message.index("kubectl cnpg destroy -n app ") < message.index("restore their backups")
+    assert world.writes == []
+
+    del world.volumes["pg-1"], world.replicas["pg-1-w1"]
+    world.discard(record)
+    assert set(world.disks("w1")) == {DEFAULT}
+
+
+def test_volume_that_should_have_other_replicas_is_not_taken_for_a_databases(world: World) -> None:
+    record = world.replace()
+    DOUBTS["failed"](world)
+    assert "cnpg" not in world.refusal(record)
 
 
 def test_detached_and_never_used_volumes_lose_only_their_dead_replicas() -> None:

@@ -241,6 +241,12 @@ class World:
             in_use = any(each["spec"]["nodeID"] == name for each in self.replicas.values())
             if in_use or name in self.media or self.nodes[name]["spec"]["allowScheduling"]:
                 raise Invalid(f"could not delete node {name}")
+        if kind == REPLICA:
+            volume = self.replicas[name]["spec"]["volumeName"]
+            own = {key: each["spec"] for key, each in self.replicas.items() if each["spec"]["volumeName"] == volume}
+            stays = volume in self.volumes and "deletionTimestamp" not in self.volumes[volume]["metadata"]
+            if stays and [key for key, spec in own.items() if spec["healthyAt"]] == [name]:
+                raise Invalid(f"{name} is the only available replica")
         del self.objects[kind][name]
         self.writes.append(f"delete {name}")
 

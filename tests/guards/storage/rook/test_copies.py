@@ -9,6 +9,14 @@ from guards.storage.rook.copies import copies
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 from tests.guards.storage.rook.scripted import Scripted, pod
 
+TOOLS, OSD = pod("rook-ceph-tools", "b"), pod("rook-ceph-osd", "a")
+
+
+def daemon(app: str, name: str, node: str, phase: str = "Running") -> Object:
+    made = pod(f"rook-ceph-{app}", node)
+    made["metadata"]["labels"]["ceph_daemon_id"] = name
+    return made if phase == "Running" else made | {"status": {"phase": phase}}
+
 
 def found(disks: Disks, **objects: list[Object]) -> Copies:
     rook = Scripted()
@@ -53,8 +61,73 @@ CODED = {"replicated": {"size": 0}, "erasureCoded": {"dataChunks": 2, "codingChu
 )
 def test_node_is_held_if_a_wipe_may_take_more_than_a_pool_can_lose(kind: str, spec: Object, held: str) -> None:
     owner = {"metadata": {"name": "data", "namespace": NAMESPACE}, "spec": spec}
-    objects = {kind: [owner], "Pod": [pod("rook-ceph-osd", node) for node in "aaabbc"]}
+    objects = {kind: [owner], "Pod": [TOOLS, *(pod("rook-ceph-osd", node) for node in "aaabbc")]}
     assert [(each.node, each.name) for each in found(Disks.WIPED, **objects).last] == [
         (n, "rook-ceph/data") for n in held
     ]
     assert found(Disks.KEPT, **objects).last == ()
+
+
+@pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
+@pytest.mark.parametrize(
+    ("running", "finished", "held"),
+    [("aa bb cc", "aa aa", ""), ("aa bb", "az", "ab"), ("", "aa aa", "a"), ("bb cc", "aa aa", "")],
+    ids=["rebooted", "moved", "the only one is powered off", "one of three is powered off"],
+)
+def test_finished_pod_is_a_monitor_only_if_that_runs_nowhere(phase, running: str, finished: str, held: str) -> None:
+    pods = [daemon("mon", *each) for each in running.split()]
+    pods += [daemon("mon", *each, phase) for each in finished.split()]
+    assert "".join(each.node for each in found(Disks.KEPT, Pod=pods).last) == held
+
+
+def test_node_that_was_shut_down_is_held_for_its_pool_and_one_that_rebooted_is_not() -> None:
+    pods = [TOOLS, daemon("osd", "0", "a"), *(daemon("osd", *each, "Failed") for each in ("0a", "1b", "2b"))]
+    owner = {"metadata": {"name": "data", "namespace": NAMESPACE}, "spec": CODED | {"failureDomain": "osd"}}
+    assert [each.node for each in found(Disks.WIPED, Pod=pods, CephBlockPool=[owner]).last] == ["b"]
+
+
+def obstacles(disks: Disks = Disks.WIPED, **objects: list[Object]) -> dict[str, str]:
+    """Return the last command for each obstacle, all of which must hold Node `a`."""
+    last = [each for each in found(disks, **{"Pod": [TOOLS, OSD]} | objects).last if each.rule == "storage-setup"]
+    assert all(each.node == "a" for each in last)
+    return {each.name: each.remedies[-1].command for each in last}
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize("toolbox", [[], [TOOLS | {"status": {}}]], ids=["absent", "not Ready"])
+def test_node_with_osds_is_held_without_a_toolbox(disks: Disks, toolbox: list[Object]) -> None:
+    assert list(obstacles(disks, Pod=[OSD, *toolbox])) == ["rook-ceph/rook-ceph-tools"]
+    assert obstacles(disks) == {}
+
+
+@pytest.mark.parametrize(
+    ("health", "codes", "held"),
+    [
+        ("HEALTH_WARN", ["AUTH_INSECURE_CLIENT_KEY_TYPE"], True),
+        ("HEALTH_OK", ["AUTH_INSECURE_CLIENT_KEY_TYPE"], False),
+        ("HEALTH_WARN", ["AUTH_INSECURE_CLIENT_KEY_TYPE", "OSD_DOWN"], False),
+        ("HEALTH_WARN", [], False),
+    ],
+)
+def test_only_warnings_about_keys_are_offered_for_muting(health: str, codes: list[str], held: bool) -> None:
+    ceph = {"health": health, "details": {code: {} for code in codes}}
+    commands = obstacles(CephCluster=[{"metadata": {"name": "ceph"}, "status": {"ceph": ceph}}]).values()
+    assert ['{"AUTH_INSECURE_CLIENT_KEY_TYPE":{"policy":"mute"}}' in each for each in commands] == [True] * held
+
+
+@pytest.mark.parametrize(
+    ("host_network", "status", "held"),
+    [
+        (True, {"hostIP": "10.0.0.9"}, True),
+        (True, {"hostIP": "fd00::9", "hostIPs": [{"ip": "10.0.0.1"}]}, False),
+        (True, {"hostIP": "10.0.0.9"} | TOOLS["status"], False),
+        (True, {}, False),
+        (False, {"hostIP": "10.0.0.9"}, False),
+    ],
+    ids=["new address", "same address", "second network", "not started", "pod network"],
+)
+def test_monitor_that_has_lost_its_address_is_to_be_stopped(host_network: bool, status: Object, held: bool) -> None:
+    monitor = daemon("mon", "b", "b") | {"status": status}
+    monitor["spec"] |= {"hostNetwork": host_network, "containers": [{"args": ["--id=b", "--public-addr=10.0.0.1"]}]}
+    stop = "kubectl -n rook-ceph scale deployment rook-ceph-mon-b --replicas=0"
+    assert list(obstacles(Pod=[TOOLS, OSD, monitor]).values()) == [stop] * held
