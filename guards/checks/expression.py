@@ -6,10 +6,12 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
+from guards.checks.reasons import reasons
 from guards.kube.ports import Object
 from guards.shared.text import printable
 
 _FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
+_LITERAL = re.compile(r"""(['"])(.*?)\1""")
 _STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")
 _BARE_FIELD = re.compile(r"undeclared reference to '\.?((?:status|spec|metadata)\b[\w.]*)'")
 
@@ -44,10 +46,11 @@ class Expression:
             raise ValueError(f"the expression returns {result.name().lower()}, expected a boolean")
         self._boolean, self._error = cel.Type.BOOL, cel.Type.ERROR
         self._fields = tuple(dict.fromkeys(path[1:] for path in _FIELD.findall(text)))
+        self._literals = frozenset(literal for _, literal in _LITERAL.findall(text))
         self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
 
     def objection(self, item: Object, now: datetime) -> str | None:
-        """Return None if the expression is true for the object, otherwise the field values read or the error."""
+        """Return None if the expression is true for the object, otherwise the error, or the reasons and values read."""
         try:
             result = self._program.eval(data={"object": item, "now": now})
         except (RuntimeError, ValueError, OverflowError) as error:
@@ -56,7 +59,12 @@ class Expression:
             return f"error: {_message(result.value())}"
         if result.type() != self._boolean:
             return f"the result is a {result.type().name().lower()}, not a boolean"
-        return None if result.value() is True else self.values(item) or "false"
+        if result.value() is True:
+            return None
+        # A field that is only the way to another one, as in `has(object.status)`, would report too much.
+        leaves = (path for path in self._fields if not any(other.startswith(f"{path}.") for other in self._fields))
+        given = (each for path in leaves for each in reasons(path, _at(item, path), self._literals))
+        return " ".join(filter(None, (*given, self.values(item)))) or "false"
 
     def is_never_true(self) -> bool:
         """Return whether the expression can never be true, whatever the values of `object` and `now`."""

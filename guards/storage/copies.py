@@ -24,6 +24,15 @@ class LastCopy:
 
 
 @dataclass(frozen=True, slots=True)
+class Shortage:
+    """Data of which fewer copies are alive than configured."""
+
+    text: str
+    """The object and what it lacks, in the system's own terms."""
+    look: Remedy
+
+
+@dataclass(frozen=True, slots=True)
 class Copies:
     covered: frozenset[str] = frozenset()
     """The claims, as `NAMESPACE/NAME`, whose node-local volumes this system looks after."""
@@ -33,6 +42,8 @@ class Copies:
 
     Unlike `Profile.waivers`, they are exact, for a system whose budgets no pattern can tell from others.
     """
+    missing: tuple[Shortage, ...] = ()
+    """It is only reported. The checks hold the rollout."""
 
 
 def copies_of(entry: Entry, reader: Client) -> Copies:

@@ -83,7 +83,8 @@ CHECKS = (
     ),
     Check(
         "gates",
-        "feature gates: if a control-plane provider enables InPlaceUpdates, Cluster API enables it too",
+        "feature gates: if a control-plane provider enables InPlaceUpdates, Cluster API enables it too; "
+        "with `storage`, InPlaceUpdates is a warning",
         _DEPLOYMENTS,
         programs.gates,
     ),

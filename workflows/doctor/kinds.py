@@ -4,13 +4,13 @@ The workflow's pods never read them.
 """
 
 from guards.kube.access import ARGO, SECRET, Kind
+from workflows.live.feature_gates import DEPLOYMENT
 from workflows.manifests.applied import CONFIG_MAP
 from workflows.verify.objects import EVENT_SOURCE, SENSOR
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
-DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 EVENT_BUS = Kind("EventBus", ARGO, "eventbus", ("v1alpha1",))
 CRON_WORKFLOW = Kind("CronWorkflow", ARGO, "cronworkflows", ("v1alpha1",))

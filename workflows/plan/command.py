@@ -103,7 +103,7 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
     from workflows.plan.ahead import certificate_ends, look_ahead
     from workflows.plan.checks import check_insights
     from workflows.plan.hooks import hook_insights
-    from workflows.plan.storage import storage_insights
+    from workflows.plan.storage import in_place_insights, storage_insights
 
     where = which.target()
     everything = replace(where, parameters=where.parameters.model_copy(update={"scope": Scope.ALL}))
@@ -114,7 +114,8 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
             raise Problem(error.exit, str(error)) from error
         ahead = replace(ahead, credential_ends=certificate_ends(client.connection.endpoint.certificate))
         steps = (*hook_insights(where.parameters.hooks), *storage_insights(where.parameters.storage))
-        return ahead, (*check_insights(client, ahead.now, where.parameters), *steps)
+        in_place = in_place_insights(client, where.parameters.storage or ahead.poll.parameters.storage)
+        return ahead, (*check_insights(client, ahead.now, where.parameters), *in_place, *steps)
 
 
 def _tell(found: "Plan | Commits", output: Form) -> None:

@@ -1,21 +1,42 @@
-"""The notes in `plan` output that show what each `storage` entry expands to."""
+"""The notes in `plan` output that show what each `storage` entry expands to, and what would bypass it."""
 
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
+from guards.kube.errors import KubeError
+from guards.kube.fields import describe
+from guards.kube.ports import ManagementCluster
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.durations import format_duration
 from guards.shared.storage import Disks, Entry, parse_storage
 from guards.shared.workload_access import Grant
 from guards.storage.profile import STEP_READS, profile_of
+from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE, UNDRAINED, enables
 from workflows.live.insight import Insight, Level
 from workflows.site.storage_expansion import checks_in
+
+CORE = "cluster.x-k8s.io/provider=cluster-api"
 
 
 def storage_insights(parameter: str) -> Iterator[Insight]:
     """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
     for entry in parse_storage(parameter):
         yield from (Insight(level=Level.INFO, what=f"{entry.name}: {text}") for text in _expansion(entry))
+
+
+def in_place_insights(cluster: ManagementCluster, parameter: str) -> Iterator[Insight]:
+    """Warn if a cluster has storage entries while Cluster API's core controller may update machines in place."""
+    if not parameter:
+        return
+    try:
+        core, why = cluster.list(DEPLOYMENT, "", CORE, dict), f"no Deployment has the label {CORE}"
+    except KubeError as error:
+        core, why = [], str(error)
+    if enabled := next((each for each in core if enables(each, IN_PLACE)), None):
+        what = f"{IN_PLACE} is on in {describe(enabled)}, and this cluster has a storage entry"
+        yield Insight(level=Level.WARNING, what=what, impact=f"{UNDRAINED}.")
+    elif not core:
+        yield Insight(level=Level.INFO, what=f"Whether {IN_PLACE} is on is unknown: {why}", impact=f"{UNDRAINED}.")
 
 
 def _expansion(entry: Entry) -> Iterator[str]:

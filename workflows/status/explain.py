@@ -41,7 +41,8 @@ class Explanation(NamedTuple):
     """The commands in `text`, in order."""
 
 
-def advice(now: Situation) -> Advice:
+def advice(now: Situation, storage: Sequence[Insight] = ()) -> Advice:
+    """`storage` has the notices of `missing_copies`. Only a lost quorum comes before its warnings."""
     found = insights(now)
     problems = [each for each in found if each.level is not Level.INFO]
     urgent = [each for each in problems if each.rule == "quorum" and each.level is Level.ERROR]
@@ -55,6 +56,11 @@ def advice(now: Situation) -> Advice:
             remedies += to_look_at(now, problems)
     shown = [each for each in found if not (urgent and each.level is Level.INFO and each.rule == "G4")]
     details = [*(line for each in shown for line in _details_of(each)), *machine_lines(now), *facts(now)]
+    details = [*(line for each in storage for line in _details_of(each)), *details]
+    if not urgent and (short := [each for each in storage if each.level is not Level.INFO]):
+        details = [headline, *(each for each in details if _bare(each) != _bare(headline))]
+        headline, problems = _headline(short[0]), [*short, *problems]
+        remedies = [*(one for each in short for one in each.remedies), *remedies]
     return Advice(
         headline=_sentence(headline),
         remedies=_distinct(remedies),

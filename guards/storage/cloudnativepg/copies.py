@@ -3,7 +3,7 @@
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 from guards.storage.cloudnativepg.objects import read_state
-from guards.storage.cloudnativepg.rules import blocked_drains, last_copies, lifted_budgets
+from guards.storage.cloudnativepg.rules import blocked_drains, last_copies, lifted_budgets, shortages
 from guards.storage.copies import Copies
 from guards.storage.volumes import NODE, local_volumes, read_node
 
@@ -13,4 +13,5 @@ def copies(entry: Entry, reader: Client) -> Copies:
     volumes = local_volumes(reader, nodes)
     state = read_state(reader, entry.namespace, nodes)
     covered = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
-    return Copies(covered, (*last_copies(state, volumes), *blocked_drains(state)), lifted_budgets(state))
+    last = (*last_copies(state, volumes), *blocked_drains(state))
+    return Copies(covered, last, lifted_budgets(state), tuple(shortages(state)))

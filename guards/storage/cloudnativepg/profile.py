@@ -19,6 +19,8 @@ _HEALTHY = (
     "object.status.phase == 'Cluster in healthy state' && has(object.status.readyInstances)"
     " && object.status.readyInstances == object.spec.instances"
     " && object.status.currentPrimary == object.status.targetPrimary"
+    # Reading this field makes a failure name each instance that is not Ready.
+    " && (!has(object.status.instancesStatus) || object.status.instancesStatus.all(state, state == 'healthy'))"
 )
 _EVERY_CLAIM = (
     "it can delete the claims of every namespace, and with them their data. To limit it, set the entry's namespace"

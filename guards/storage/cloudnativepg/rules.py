@@ -6,7 +6,7 @@ from datetime import timedelta
 from guards.shared.remedies import Remedy, Risk, inspection, safe
 from guards.storage.cloudnativepg.model import Cluster, Instance, Part, Pod, Recorded, State
 from guards.storage.cloudnativepg.profile import HIBERNATION
-from guards.storage.copies import LastCopy
+from guards.storage.copies import LastCopy, Shortage
 from guards.storage.steps import Refused
 from guards.storage.volumes import LocalVolume, Volume
 
@@ -65,6 +65,17 @@ def blocked_drains(state: State) -> Iterator[LastCopy]:
             more = safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=2))
             outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
             yield LastCopy(pod.node, str(cluster), text, (more, outage), "storage-setup")
+
+
+def shortages(state: State) -> Iterator[Shortage]:
+    """Yield the Clusters that lack an instance. Those of a hibernated one are stopped on purpose."""
+    for cluster in state.clusters:
+        instances = sorted({claim.instance for claim in state.claims if claim.owner == cluster.uid})
+        down = [each.name for each in instances if not state.serves(each)]
+        if (alive := len(instances) - len(down)) < cluster.instances and not cluster.hibernated:
+            which = f"not Ready: {', '.join(down)}" if down else "the operator has not created the rest"
+            text = f"PostgreSQL Cluster {cluster} has {alive} of {cluster.instances} instances ({which})"
+            yield Shortage(text, inspection(f"see what {cluster} waits for", cluster.kubectl("describe")))
 
 
 def lifted_budgets(state: State) -> frozenset[str]:

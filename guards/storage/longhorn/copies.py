@@ -14,4 +14,5 @@ def copies(entry: Entry, reader: Client) -> Copies:
     kept = entry.disks is Disks.KEPT
     last = [] if kept else list(holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING)))
     last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
-    return Copies(frozenset(each.claim for each in state.volumes.values() if each.claim), tuple(last))
+    covered = frozenset(each.claim for each in state.volumes.values() if each.claim)
+    return Copies(covered, tuple(last), missing=tuple(holds.shortages(state)))

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from guards.shared.remedies import Remedy, Step, inspection, safe
-from guards.storage.copies import LastCopy
+from guards.storage.copies import LastCopy, Shortage
 from guards.storage.longhorn.changes import kubectl, merge_command
 from guards.storage.longhorn.profile import SINGLE_REPLICAS
 from guards.storage.longhorn.state import Replica, State, Volume, setting_for
@@ -32,6 +32,14 @@ def when_wiped(state: State, rebuilds_offline: str) -> Iterator[LastCopy]:
         if volume.sharded:
             for node in sorted(name for name, each in state.nodes.items() if each.disks):
                 yield hold(node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
+
+
+def shortages(state: State) -> Iterator[Shortage]:
+    """Yield the volumes that lack a replica. One that was never written to lacks nothing."""
+    for volume, replicas in in_use(state):
+        if (alive := sum(map(state.is_copy, replicas))) < volume.replicas and (replicas or volume.faulted):
+            text = f"Longhorn volume {volume.claim or volume.name} has {alive} of {volume.replicas} healthy replicas"
+            yield Shortage(text, spread(state, volume) if volume.faulted else _why(state, volume))
 
 
 def in_use(state: State) -> list[tuple[Volume, list[Replica]]]:

@@ -9,11 +9,22 @@ from collections.abc import Iterator, Mapping
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
-from guards.shared.remedies import safe
+from guards.shared.remedies import inspection, safe
 from guards.shared.storage import Disks, Entry
-from guards.storage.copies import Copies, LastCopy
+from guards.storage.copies import Copies, LastCopy, Shortage
 from guards.storage.rook import setup
-from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, MONITORS, OSDS, TOOLBOX, Daemon, daemon, health
+from guards.storage.rook.objects import (
+    CEPH_CLUSTER,
+    DEPLOYMENT,
+    MONITORS,
+    OSDS,
+    TOOLBOX,
+    Daemon,
+    Health,
+    ceph_command,
+    daemon,
+    health,
+)
 from guards.storage.volumes import POD, is_ready
 
 POOL_OWNERS = (
@@ -44,7 +55,16 @@ def copies(entry: Entry, reader: Client) -> Copies:
         obstacles += [setup.missing_toolbox(namespace)]
     for name, text, remedies in obstacles:
         last += (LastCopy(node, f"{namespace}/{name}", text, remedies, "storage-setup") for node in sorted(osds))
-    return Copies(frozenset(f"{namespace}/{name}" for name in claims), tuple(last))
+    missing = tuple(each for state in states for each in shortages(namespace, state))
+    return Copies(frozenset(f"{namespace}/{name}" for name in claims), tuple(last), missing=missing)
+
+
+def shortages(namespace: str, state: Health) -> Iterator[Shortage]:
+    """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
+    look = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
+    for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
+        if code in state.codes:
+            yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", look)
 
 
 def lost_quorums(namespace: str, monitors: Mapping[str, int]) -> Iterator[LastCopy]:

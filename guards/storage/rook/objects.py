@@ -15,6 +15,11 @@ OSDS, MONITORS, TOOLBOX = "app=rook-ceph-osd", "app=rook-ceph-mon", "app=rook-ce
 HOSTNAME = "kubernetes.io/hostname"
 
 
+def ceph_command(namespace: str, arguments: str) -> str:
+    """Return the command with which a person runs `ceph` in the toolbox."""
+    return f"kubectl -n {namespace} exec deploy/rook-ceph-tools -- ceph {arguments}"
+
+
 @dataclass(frozen=True, slots=True)
 class OsdDeployment:
     name: str

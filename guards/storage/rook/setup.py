@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterable, Iterator
 
 from guards.shared.remedies import Remedy, Risk, inspection, safe
-from guards.storage.rook.objects import TOOLBOX, Daemon, Health
+from guards.storage.rook.objects import TOOLBOX, Daemon, Health, ceph_command
 
 Obstacle = tuple[str, str, tuple[Remedy, ...]]
 """The name by which it is waived, the cause and the remedies."""
@@ -24,7 +24,7 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
         codes = ", ".join(health.codes)
         muted = {"spec": {"healthCheck": {"muteHealthWarning": {code: {"policy": "mute"} for code in health.codes}}}}
         patch = f"patch cephcluster {health.cluster} --type=merge -p '{json.dumps(muted, separators=(',', ':'))}'"
-        detail = f"kubectl -n {namespace} exec deploy/rook-ceph-tools -- ceph health detail"
+        detail = ceph_command(namespace, "health detail")
         remedies = (
             inspection("see which keys or settings Ceph objects to, and replace them", detail),
             Remedy(

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from guards.shared.remedies import Remedy, Step, inspection, safe
 from guards.storage.capacity import Capacity
 from guards.storage.rook.maps import Osd, OsdMap, named
-from guards.storage.rook.objects import HOSTNAME, OSDS, OsdDeployment, Recorded
+from guards.storage.rook.objects import HOSTNAME, OSDS, OsdDeployment, Recorded, ceph_command
 from guards.storage.steps import Refused
 
 WIPING = "docs/storage.md#how-to-wipe-a-disk"
@@ -85,7 +85,7 @@ def _moving(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
     steps = [step for each in _listing(successor) for step in each.steps]
     steps += [Step("delete the Deployment, which keeps the data, so that Rook finds the disk on the new Node", delete)]
     hosts = sorted({each.host for each in pinned})
-    remove = " && ".join(successor.kubectl(f"exec deploy/rook-ceph-tools -- ceph osd crush rm {one}") for one in hosts)
+    remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {one}") for one in hosts)
     return safe("once the OSD is up, remove the empty CRUSH host", remove, *steps)
 
 

@@ -11,7 +11,7 @@ from typing import Any
 from guards.kube.api.clock import steady
 from guards.kube.ports import Object
 from guards.shared.text import printable
-from guards.storage.rook.objects import TOOLBOX
+from guards.storage.rook.objects import TOOLBOX, ceph_command
 from guards.storage.rook.pod_exec import Container, Finished, execute
 from guards.storage.rook.setup import missing_toolbox
 from guards.storage.steps import Call, Refused
@@ -61,7 +61,7 @@ class Toolbox:
         return done.output
 
     def by_hand(self, command: str) -> str:
-        return f"`kubectl -n {self.namespace} exec deploy/rook-ceph-tools -- ceph {command}`"
+        return f"`{ceph_command(self.namespace, command)}`"
 
 
 def toolbox_of(call: Call) -> Toolbox:

@@ -56,6 +56,27 @@ def test_a_failure_names_the_values_that_the_expression_reads() -> None:
     assert seen == 'status.phase="Ready" status.count=3'
 
 
+DOWN = {"type": "Ready", "status": "False", "reason": "Gone"}
+PARTS = {"a": {"conditions": [DOWN, DOWN | {"type": "Other"}]}, "b": {"conditions": [DOWN | {"status": "True"}]}}
+
+
+@pytest.mark.parametrize(
+    ("value", "seen"),
+    [
+        ([DOWN], "status.x[Ready]=False(Gone)"),
+        (PARTS, "status.x.a.conditions[Ready]=False(Gone)"),
+        ({"B": {"message": "b"}, "A": {"message": "a"}}, "status.x=[A,B]"),
+        ({"failed": ["pg-2"], "none": []}, "status.x.failed=[pg-2]"),
+        ({"password": "not printed"}, "false"),
+        ([{"type": ["Ready"]}, {"type": "Ready"}, "Ready", None], "false"),
+    ],
+    ids=["condition", "conditions of parts", "codes", "names", "other values", "odd conditions"],
+)
+def test_a_failure_names_the_reasons_in_the_lists_and_maps_that_the_expression_reads(value: object, seen: str) -> None:
+    expression = Expression("has(object.status) && size(object.status.x) == size('Ready')")
+    assert expression.objection({"status": {"x": value, "unread": [DOWN]}}, NOW) == seen
+
+
 @pytest.mark.parametrize("text", ["", "object.status ==", "status.phase == 'x'", "healthy(object)", "1 + 1", "now > 1"])
 def test_cel_expression_with_a_syntax_error_unknown_name_or_wrong_type_is_invalid_before_evaluation(text: str) -> None:
     assert why_invalid(text)

@@ -3,13 +3,16 @@
 import re
 from collections.abc import Iterator
 
+from guards.core.wording import few
 from guards.kube.access import CLUSTER
-from guards.kube.fields import describe, items, text, texts, whole
+from guards.kube.fields import describe, text, whole
 from guards.kube.ports import Object
 from workflows.doctor.controllers import container_of
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import DEPLOYMENT, EVENT_SOURCE, EVERYWHERE
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.live.feature_gates import IN_PLACE, UNDRAINED, enables
+from workflows.site.storage import entries_of
 
 Version = tuple[int, int, int]
 
@@ -22,8 +25,6 @@ LEAST: dict[str, tuple[Version, ...]] = {
     "argo-events": ((1, 9, 6),),
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
-
-IN_PLACE = "InPlaceUpdates"
 
 
 def cluster_api(facts: Facts) -> Iterator[Row]:
@@ -40,7 +41,7 @@ def argo_events(facts: Facts) -> Iterator[Row]:
 def gates(facts: Facts) -> Iterator[Row]:
     """Check that in-place updates are enabled in Cluster API's core if a provider enables them.
 
-    Otherwise the provider's machines wait for an update that the core never performs.
+    Otherwise the provider's machines wait for an update that the core never performs. Warn if they meet storage.
     """
     core, images = running(facts, CAPI), dict.fromkeys(each.image for each in facts.adapters)
     if not images:
@@ -49,12 +50,15 @@ def gates(facts: Facts) -> Iterator[Row]:
         provider = running(facts, image)
         if not core or not provider:
             yield unknown(f"no Deployment runs {image if core else CAPI}, so its feature gates are unknown")
-        elif _gate(provider[0], IN_PLACE) and not (_gate(core[0], IN_PLACE) and _gate(core[0], "RuntimeSDK")):
+        elif enables(provider[0], IN_PLACE) and not (enables(core[0], IN_PLACE) and enables(core[0], "RuntimeSDK")):
             yield bad(
                 f"{IN_PLACE} is on in {describe(provider[0])}, but it or RuntimeSDK is off in {describe(core[0])}"
             )
         else:
-            yield good(f"{IN_PLACE} is {'on' if _gate(provider[0], IN_PLACE) else 'off'} in {describe(provider[0])}")
+            yield good(f"{IN_PLACE} is {'on' if enables(provider[0], IN_PLACE) else 'off'} in {describe(provider[0])}")
+    stored = [f"{each.namespace}/{each.name}" for each in facts.site.clusters if entries_of(facts.site, each)]
+    if stored and core and enables(core[0], IN_PLACE):
+        yield unknown(f"{IN_PLACE} is on in {describe(core[0])}, and storage is set for {few(stored)}. {UNDRAINED}")
 
 
 def release(found: list[Object], image: str, served: str) -> Row:
@@ -92,17 +96,7 @@ def running(facts: Facts, image: str) -> list[Object]:
     return [each for each in facts.all(DEPLOYMENT, EVERYWHERE) if container_of(each, image)]
 
 
-def _containers(deployment: Object) -> list[Object]:
-    return items(deployment, "spec", "template", "spec", "containers")
-
-
 def version_of(deployment: Object, image: str) -> Version | None:
     named = text(container_of(deployment, image) or {}, "image")
     found = re.search(r":v?(\d+)\.(\d+)\.(\d+)", named)
     return (int(found[1]), int(found[2]), int(found[3])) if found else None
-
-
-def _gate(deployment: Object, name: str) -> bool:
-    """Return whether the Deployment enables this feature gate. All gates of interest are off by default."""
-    arguments = " ".join(word for each in _containers(deployment) for word in texts(each, "args"))
-    return re.search(rf"--feature-gates[= ]\S*\b{name}=true", arguments) is not None

@@ -99,6 +99,7 @@ HEALTH = {
     "hibernated": (World.hibernate, True),
     "not hibernated yet": (asked_to_hibernate, False),
     "an instance is missing": (lambda w: w.status(readyInstances=2), False),
+    "all pods are healthy": (lambda w: w.status(instancesStatus={"healthy": ["pg-1", "pg-2", "pg-3"]}), True),
     "another phase": (lambda w: w.status(phase="Upgrading cluster"), False),
     "a switchover": (lambda w: w.status(targetPrimary="pg-2"), False),
     "no status": (lambda w: w.objects["clusters", "pg"].pop("status"), False),
@@ -115,6 +116,30 @@ def test_the_check_passes_only_for_a_healthy_or_hibernated_cluster(case: str) ->
     assert check.source.allow_empty
     objection = Expression(check.source.expression).objection(world.objects["clusters", "pg"], world.now)
     assert (objection is None) == passes
+
+
+def test_a_hold_names_the_instance_that_is_not_ready() -> None:
+    world = World().cluster("w1", "w2")
+    world.status(readyInstances=1, instancesStatus={"healthy": ["pg-1"], "failed": ["pg-2"]})
+    seen = Expression(profile(WIPED).checks[0].source.expression).objection(world.objects["clusters", "pg"], world.now)
+    assert "instancesStatus.failed=[pg-2]" in seen
+
+
+@pytest.mark.parametrize(
+    ("change", "missing"),
+    [
+        (nothing, []),
+        (World.hibernate, []),
+        (node_down("w2"), ["1 of 2 instances (not Ready: pg-2)"]),
+        (
+            lambda w: w.objects["clusters", "pg"]["spec"].update(instances=3),
+            ["2 of 3 instances (the operator has not created the rest)"],
+        ),
+    ],
+)
+def test_copies_are_missing_while_an_instance_is_down_or_does_not_exist(change: Callable, missing: list[str]) -> None:
+    change(world := World().cluster("w1", "w2"))
+    assert [each.text.partition("db/pg has ")[2] for each in copies(world).missing] == missing
 
 
 def test_the_read_only_account_only_reads_and_kept_disks_need_no_other() -> None:

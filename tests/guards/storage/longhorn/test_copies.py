@@ -171,3 +171,14 @@ def test_last_replica_that_blocks_the_drain_is_reported_apart_from_its_loss(poli
     world.add(SETTING, "node-drain-policy", value=policy)
     world.volume("solo", "w1", dataLocality=locality)
     assert (held(world), held(world, "storage-setup")) == (["w1 app/solo"], ["w1 app/solo"] * blocked)
+
+
+def test_copies_are_missing_from_the_wipe_until_the_rebuild_but_never_of_a_blank_volume() -> None:
+    world = World()
+    world.volume("data", "w1", "w2")
+    world.volume("blank", "w3", state="detached")
+    world.replicas["blank-w3"]["spec"]["healthyAt"] = ""
+    world.discard(world.replace())
+    assert [each.text for each in world.copies().missing] == ["Longhorn volume app/data has 1 of 2 healthy replicas"]
+    world.replica("data", "w1")
+    assert world.copies().missing == ()

@@ -54,6 +54,13 @@ def test_disks_fail_from_the_replacement_until_the_step_is_done(successor: str) 
     assert [passes("disks", each) for each in world.nodes.values()] == [True] * 3
 
 
+def test_hold_names_the_disk_and_the_reason_of_its_condition() -> None:
+    world = World()
+    world.replace()
+    seen = Expression(source("disks").expression).objection(world.nodes["w1"], world.time)
+    assert seen == "status.diskStatus.default.conditions[Ready]=False(DiskFilesystemChanged)"
+
+
 def test_disk_without_a_status_fails() -> None:
     node = World().nodes["w1"]
     node["spec"]["disks"]["new"] = disk(FAST)

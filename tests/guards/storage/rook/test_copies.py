@@ -131,3 +131,10 @@ def test_monitor_that_has_lost_its_address_is_to_be_stopped(host_network: bool, 
     monitor["spec"] |= {"hostNetwork": host_network, "containers": [{"args": ["--id=b", "--public-addr=10.0.0.1"]}]}
     stop = "kubectl -n rook-ceph scale deployment rook-ceph-mon-b --replicas=0"
     assert list(obstacles(Pod=[TOOLS, OSD, monitor]).values()) == [stop] * held
+
+
+@pytest.mark.parametrize(("code", "missing"), [("PG_DEGRADED", True), ("OSD_DOWN", True), ("OBJECT_MISPLACED", False)])
+def test_copies_are_missing_by_cephs_codes_even_if_they_are_muted(code: str, missing: bool) -> None:
+    ceph = {"health": "HEALTH_OK", "details": {code: {"message": "why"}}}
+    shortages = found(Disks.KEPT, CephCluster=[{"metadata": {}, "status": {"ceph": ceph}}]).missing
+    assert [each.text.endswith(f"{code} (why)") for each in shortages] == [True] * missing

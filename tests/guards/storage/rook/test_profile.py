@@ -38,6 +38,11 @@ def test_health_must_be_good_and_recent_and_a_mute_hides_no_missing_copy(item: O
     assert (Expression(HEALTHY).objection(item, NOW) is None) is passes
 
 
+@pytest.mark.parametrize(("health", "code"), [("HEALTH_WARN", "BLUESTORE_SLOW_OP_ALERT"), ("HEALTH_OK", "OSD_DOWN")])
+def test_hold_names_cephs_health_code(health: str, code: str) -> None:
+    assert code in Expression(HEALTHY).objection(cluster(health, code), NOW)
+
+
 @pytest.mark.parametrize(
     ("name", "pods", "passes"),
     [("rook-ceph-osd", 3, True), ("rook-ceph-osd-host-b", 1, False), ("rook-ceph-osd-host-gone", 0, True)],

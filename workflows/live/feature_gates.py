@@ -1,0 +1,21 @@
+"""The feature gates of Cluster API's controllers, and what in-place updates mean for storage."""
+
+import re
+
+from guards.kube.access import Kind
+from guards.kube.fields import items, texts
+from guards.kube.ports import Object
+
+DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
+IN_PLACE = "InPlaceUpdates"
+UNDRAINED = (
+    "An in-place update drains nothing, so PodDisruptionBudgets do not apply, and a database's primary stops without "
+    "a switchover (docs/storage.md#in-place-updates)"
+)
+
+
+def enables(deployment: Object, gate: str) -> bool:
+    """Return whether the Deployment enables this feature gate. All gates of interest are off by default."""
+    containers = items(deployment, "spec", "template", "spec", "containers")
+    arguments = " ".join(word for each in containers for word in texts(each, "args"))
+    return re.search(rf"--feature-gates[= ]\S*\b{gate}=true", arguments) is not None

@@ -1,0 +1,48 @@
+"""Read a cluster's storage systems from the operator's machine, to report the copies that are missing."""
+
+from collections.abc import Iterator
+
+from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Unusable
+from guards.checks.session import WorkloadCluster
+from guards.kube.errors import KubeError
+from guards.kube.ports import ManagementCluster
+from guards.shared.storage import Entry, parse_storage
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.copies import Shortage, copies_of
+from workflows.live.checks import secrets_in
+from workflows.live.insight import Insight, Level
+from workflows.live.situation import Situation
+
+MOST = 5
+"""The number of objects that are named for one storage system."""
+
+
+def missing_copies(cluster: ManagementCluster, now: Situation) -> Iterator[Insight]:
+    """Yield a warning for each storage system that has fewer copies alive than configured, or a note if it is unread.
+
+    It needs no run, because copies are also missing after a run has failed.
+    """
+    target = now.poll.snapshot.cluster
+    workload = WorkloadCluster(target.namespace, target.name, secrets_in(cluster, now.namespace))
+    for entry in parse_storage(now.poll.parameters.storage):
+        try:
+            with workload.session(KUBECONFIGS, TIMEOUT) as client:
+                missing = copies_of(entry, client).missing
+        except (KubeError, OSError, Unusable, ValueError) as error:
+            what = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), SEEN_LIMIT)}"
+            yield Insight(level=Level.INFO, what=what, details=(what,))
+            continue
+        if missing:
+            yield _warning(entry, missing)
+
+
+def _warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
+    more = [f"{len(missing) - MOST} more objects of {entry.name} lack copies"] if missing[MOST:] else []
+    return Insight(
+        level=Level.WARNING,
+        what=f"Fewer copies are alive than configured: {missing[0].text}",
+        remedies=(missing[0].look,),
+        avoid=("Do not remove or reboot another machine with data until the copies are back.",),
+        details=(*(each.text for each in missing[:MOST]), *more),
+    )
