@@ -20,7 +20,7 @@ from guards.storage.rook.objects import (
     listed_nodes,
     osd_deployment,
 )
-from guards.storage.rook.toolbox import toolbox_of
+from guards.storage.rook.toolbox import require_toolbox, toolbox_of
 from guards.storage.steps import Action, Call, Record, Refused, node_named
 
 
@@ -32,6 +32,7 @@ def record(call: Call) -> Record:
     local = [each for each in _deployments(call) if each.is_on(labels)]
     if not local:
         return {}
+    require_toolbox(call)  # a drill only records, and must fail where the step would
     fsids = call.reader.list(CEPH_CLUSTER, namespace, "", lambda item: text(item, "status", "ceph", "fsid"))
     if len(fsids) != 1 or not fsids[0] or not all(each.uuid for each in local):
         raise Refused(

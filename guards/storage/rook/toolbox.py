@@ -65,13 +65,18 @@ class Toolbox:
 
 
 def toolbox_of(call: Call) -> Toolbox:
+    container, endpoint = require_toolbox(call), call.changer().connection.endpoint
+    return Toolbox(call.entry.namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
+
+
+def require_toolbox(call: Call) -> Container:
+    """Return a Ready toolbox, or raise Refused. It needs only the read-only account."""
     namespace = call.entry.namespace
     container = next(filter(None, call.reader.list(POD, namespace, TOOLBOX, _ready_container)), None)
     if container is None:
         _, cause, remedies = missing_toolbox(namespace)
         raise Refused(cause, remedies=remedies)
-    endpoint = call.changer().connection.endpoint
-    return Toolbox(namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
+    return container
 
 
 def _ready_container(pod: Object) -> Container | None:

@@ -58,6 +58,13 @@ def test_osds_without_an_identity_are_refused(ceph: Scripted, objects: dict[str,
         steps.record(ceph.call())
 
 
+def test_recording_needs_the_toolbox_only_for_a_node_with_osds(ceph: Scripted) -> None:
+    ceph.objects["Pod"] = []
+    assert steps.record(ceph.call(node="other")) == {}
+    with pytest.raises(Refused, match="no toolbox pod"):
+        steps.record(ceph.call())
+
+
 DOUBTS: list[tuple[Change, str]] = [
     (answer("mgr stat", {"available": False}), "no manager is active"),
     (lambda ceph: ceph.osds.append(osd(3, up=False)), "osd.3 of another machine is down"),
