@@ -32,7 +32,10 @@ def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
     found = context.once(systems)
     last = found if isinstance(found, str) else [each for system in found for each in system.last]
-    return _outcomes(context, pool, "last-copy", last)
+    yield from _outcomes(context, pool, "last-copy", last)
+    for name, text in () if isinstance(found, str) else (each for system in found for each in system.unchecked):
+        fix = safe("to have it checked, connect the cluster again", _connect(context))
+        yield Outcome("storage-setup", Status.SKIPPED, str(pool), name, text, remedies=(fix,))
 
 
 def systems(context: Context) -> list[Copies] | str:
@@ -76,9 +79,8 @@ def _uncovered(context: Context) -> list[LastCopy] | str:
 
 def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCopy] | str) -> Iterator[Outcome]:
     if isinstance(found, str):
-        connect = cli_hint("connect", context.snapshot.cluster.name, context.namespace)
         text = f"the volumes cannot be read: {printable(found, 400)}"
-        fix = safe("if access is missing, connect the cluster", connect)
+        fix = safe("if access is missing, connect the cluster", _connect(context))
         yield Outcome(rule, Status.UNKNOWN, str(pool), pool.name, text, remedies=(fix,))
         return
     for machine in living(context.snapshot.machines_in(pool)):
@@ -86,3 +88,7 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
             yield Outcome(
                 each.rule, Status.FAILED, str(pool), each.name, each.text, machine.name, remedies=each.remedies
             )
+
+
+def _connect(context: Context) -> str:
+    return cli_hint("connect", context.snapshot.cluster.name, context.namespace)

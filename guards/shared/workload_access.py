@@ -20,6 +20,8 @@ class Grant:
     names: tuple[str, ...] = ()
     amounts_to_admin: str = ""
     """Why this rule lets its holder take over the cluster, if it does. `connect` then asks before granting it."""
+    advisory: bool = False
+    """Whether nothing fails without this rule. `connect` grants it, but an earlier release may not have."""
 
 
 HEARTBEATS = (Grant("coordination.k8s.io", ("leases",), ("list",), "kube-node-lease"),)

@@ -35,10 +35,11 @@ class Accounts:
         return Client(Connection(self._key, "", lambda: endpoint), sleep=self.sleep)
 
     def require(self, client: Client, secret: str, grants: Iterable[Grant]) -> None:
-        """Raise Refused unless the client's account has all of these permissions."""
+        """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
         asked = (
             (verb, grant.group, resource, grant.namespace, name)
             for grant in grants
+            if not grant.advisory
             for resource in grant.resources
             for verb in grant.verbs
             for name in grant.names or ("",)

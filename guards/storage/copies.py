@@ -44,6 +44,8 @@ class Copies:
     """
     missing: tuple[Shortage, ...] = ()
     """It is only reported. The checks hold the rollout."""
+    unchecked: tuple[tuple[str, str], ...] = ()
+    """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
 
 
 def copies_of(entry: Entry, reader: Client) -> Copies:

@@ -1,6 +1,7 @@
 """The claims that Longhorn covers, and the volumes that hold a machine."""
 
 from guards.kube.api.client import Client
+from guards.kube.errors import Forbidden
 from guards.shared.storage import Disks, Entry
 from guards.storage.copies import Copies
 from guards.storage.longhorn import holds
@@ -13,6 +14,13 @@ def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace)
     kept = entry.disks is Disks.KEPT
     last = [] if kept else list(holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING)))
-    last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
+    unchecked = []
+    try:
+        last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
+    except Forbidden:
+        if kept:  # `last-copy` then depends on the setting
+            raise
+        text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
+        unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
     covered = frozenset(each.claim for each in state.volumes.values() if each.claim)
-    return Copies(covered, tuple(last), missing=tuple(holds.shortages(state)))
+    return Copies(covered, tuple(last), missing=tuple(holds.shortages(state)), unchecked=tuple(unchecked))

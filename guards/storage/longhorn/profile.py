@@ -43,13 +43,8 @@ def profile(entry: Entry) -> Profile:
         waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
         reads=(
             Grant(GROUP, ("nodes", "replicas", "volumes"), ("list",), namespace),
-            Grant(
-                GROUP,
-                ("settings",),
-                ("get",),
-                namespace,
-                (DRAIN_POLICY, OFFLINE_REBUILDING) if wiped else (DRAIN_POLICY,),
-            ),
+            Grant(GROUP, ("settings",), ("get",), namespace, (OFFLINE_REBUILDING if wiped else DRAIN_POLICY,)),
+            *([Grant(GROUP, ("settings",), ("get",), namespace, (DRAIN_POLICY,), advisory=True)] if wiped else []),
             Grant("", ("pods",), ("list",), namespace),
             Grant("", ("nodes",), ("list",)),
             *(HEARTBEATS if wiped else ()),

@@ -15,6 +15,7 @@ from guards.core.verdict import Wait
 from guards.probes.prober import Prober
 from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
 from guards.shared.storage import encode_storage
+from guards.storage.copies import Copies
 from tests.guards.probes.test_disruption_budgets import budget
 from tests.support.core.builders import NOON
 from tests.support.gate.objections import against
@@ -22,6 +23,8 @@ from tests.support.gate.polls import OLD, cases, machine_of, make_poll, record, 
 from tests.support.gate.preconditions import permitted, with_results
 from tests.support.probes.workers import Stored, stored
 from tests.support.storage.cloudnativepg import KEPT, World, on, ready, serve
+from workflows.live.insight import Level
+from workflows.plan.preconditions import precondition_insights
 
 BOTH = {"preconditions": "localVolumes,storage", "storage": encode_storage([KEPT])}
 NODES = [f"node-{pool}-{number}" for pool in ("cp", "w") for number in (1, 2, 3, 4)]
@@ -173,6 +176,14 @@ def test_a_setup_that_blocks_the_drain_holds_its_machine_and_has_its_own_waiver(
     assert permitted(probed(w=OLD, waive="last-copy,storage-setup/db/pg"))
     during = probed(w="old old new", waive="last-copy", records=[record("w", "w-3")])
     assert [each.urgent for each in held(during)] == [False]
+
+
+def test_a_setup_that_may_not_be_read_is_reported_and_holds_nothing(world, monkeypatch):
+    monkeypatch.setattr("guards.probes.volumes.copies_of", lambda *_: Copies(unchecked=(("ns/policy", "why"),)))
+    poll = probed(w=OLD)
+    assert permitted(poll)
+    assert [(each.rule, each.text) for each in not_checked(poll)] == [("storage-setup", "not checked: why")]
+    assert {each.level for each in precondition_insights(poll)} == {Level.INFO}
 
 
 def test_an_entry_covers_only_its_own_claims(world):

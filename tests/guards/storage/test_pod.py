@@ -22,7 +22,10 @@ CHANGER = storage_secret(WIPED.kind)
 PROFILE = Profile(
     (),
     {Phase.BEFORE_MACHINE: Step("record"), Phase.AFTER_MACHINE: Step("purge", changes=True)},
-    reads=(Grant("apps", ("deployments",), ("list",), "rook-ceph"),),
+    reads=(
+        Grant("apps", ("deployments",), ("list",), "rook-ceph"),
+        Grant("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
+    ),
     changes=(Grant("apps", ("deployments",), ("delete",), "rook-ceph"),),
 )
 

@@ -35,7 +35,8 @@ def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outc
 def against_a_wipe(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes that forbid wiping these machines."""
     waivers = poll.parameters.waive
-    return [each for each in at_stake(poll, pool, machines) if not is_waived(waivers, each.rule, each.name)]
+    found = (each for each in at_stake(poll, pool, machines) if each.status is not Status.SKIPPED)
+    return [each for each in found if not is_waived(waivers, each.rule, each.name)]
 
 
 def to_be_wiped(poll: Poll, pool: Pool) -> list[Machine]:

@@ -2,10 +2,13 @@
 
 import pytest
 
+from guards.kube.errors import Forbidden
 from guards.shared.sentences import advised
 from guards.shared.storage import Disks
+from guards.storage.copies import copies_of
 from guards.storage.longhorn.reading import SETTING
-from tests.guards.storage.longhorn.world import EARLIER, FAST, World
+from guards.storage.profile import profile_of
+from tests.guards.storage.longhorn.world import EARLIER, FAST, Account, World
 
 SELECTORS = ("nodeSelector", "diskSelector")
 
@@ -182,3 +185,23 @@ def test_copies_are_missing_from_the_wipe_until_the_rebuild_but_never_of_a_blank
     assert [each.text for each in world.copies().missing] == ["Longhorn volume app/data has 1 of 2 healthy replicas"]
     world.replica("data", "w1")
     assert world.copies().missing == ()
+
+
+def without_the_drain_policy(world: World) -> Account:
+    return Account(world, tuple(each for each in profile_of(world.entry).reads if each.names != ("node-drain-policy",)))
+
+
+def test_account_of_an_earlier_release_still_finds_last_copies_and_leaves_the_drain_unchecked() -> None:
+    world = World()
+    world.volume("solo", "w1")
+    reader = without_the_drain_policy(world)
+    assert reader.grants == tuple(each for each in profile_of(world.entry).reads if not each.advisory)
+    found = copies_of(world.entry, reader)
+    assert [(each.rule, each.node) for each in found.last] == [("last-copy", "w1")]
+    assert ([name for name, _ in found.unchecked], world.copies().unchecked) == (["storage/node-drain-policy"], ())
+
+
+def test_kept_disks_still_require_the_drain_policy() -> None:
+    world = World(Disks.KEPT)
+    with pytest.raises(Forbidden):
+        copies_of(world.entry, without_the_drain_policy(world))
