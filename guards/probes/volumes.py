@@ -6,12 +6,16 @@ from typing import TypeVar
 from guards.checks.outcome import Unusable
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.machines.order import living
-from guards.core.model import Pool
+from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
+from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
+from guards.kube.capi.drains import drain_timeout
 from guards.kube.errors import KubeError
+from guards.kube.fields import annotation
 from guards.probes.context import SECONDS, Context
 from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.remedies import safe
 from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
@@ -21,6 +25,7 @@ from guards.storage.copies import Copies, LastCopy, copies_of
 from guards.storage.volumes import local_volumes as read_local_volumes
 
 T = TypeVar("T")
+_NOT_DRAINED = "machine.cluster.x-k8s.io/exclude-node-draining"
 
 
 def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
@@ -56,6 +61,14 @@ def from_workload(context: Context, secret: str, read: Callable[[Client], T]) ->
         return str(error)
 
 
+def drains_without_limit(context: Context, machine: Machine) -> bool:
+    listed = context.listed(MACHINE, context.namespace, f"{CLUSTER_LABEL}={context.snapshot.cluster.name}")
+    if (item := listed.get(machine.name)) is None:
+        return False
+    version = context.cluster.served_version(MACHINE)
+    return annotation(item, _NOT_DRAINED) is None and drain_timeout(item, version, ("spec",)) is None
+
+
 def _uncovered(context: Context) -> list[LastCopy] | str:
     """Return the node-local volumes that no entry covers. For all that is known, each is a last copy."""
     if isinstance(found := context.once(systems), str):
@@ -85,6 +98,8 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
         return
     for machine in living(context.snapshot.machines_in(pool)):
         for each in (each for each in found if each.node == machine.node):
+            if each.only_blocks_drain and not drains_without_limit(context, machine):
+                continue
             yield Outcome(
                 each.rule, Status.FAILED, str(pool), each.name, each.text, machine.name, remedies=each.remedies
             )

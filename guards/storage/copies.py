@@ -21,6 +21,8 @@ class LastCopy:
     remedies: tuple[Remedy, ...] = ()
     rule: RuleId = "last-copy"
     """`storage-setup` if nothing would be lost, but the Node's drain or steps could not finish."""
+    only_blocks_drain: bool = False
+    """Whether it is harmless to a Machine that skips its drain, or has a timeout for it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -73,6 +73,8 @@ class Pod:
     """Whether a container runs. That may be only the instance manager, without PostgreSQL."""
     starting_since: datetime | None
     """Since when it has run without passing its startup probe. None if it has passed, or if that is unknown."""
+    needs_budget: bool
+    """Whether its eviction needs the consent of a PodDisruptionBudget. That ends once a dead Node's pod is deleted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -70,7 +70,9 @@ def _pod(item: Object) -> Pod | None:
     statuses = items(item, "status", "containerStatuses")
     postgres = [each for each in statuses if text(each, "name") == "postgres"] or statuses  # not a mesh's sidecar
     running = next((each for each in postgres if at(each, "state", "running") is not None), None)
-    return Pod(part, text(item, "spec", "nodeName"), is_ready(item), running is not None, _starting_since(running))
+    needs_budget = not part.deleting and text(item, "status", "phase") not in ("Pending", "Succeeded", "Failed")
+    node = text(item, "spec", "nodeName")
+    return Pod(part, node, is_ready(item), running is not None, _starting_since(running), needs_budget)
 
 
 def _starting_since(container: Object | None) -> datetime | None:

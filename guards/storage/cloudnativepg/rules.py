@@ -60,11 +60,11 @@ def blocked_drains(state: State) -> Iterator[LastCopy]:
     """Yield the Node of each single instance whose budget blocks the drain for ever, wherever its volumes are."""
     for cluster in state.clusters:
         pod = state.pods.get(_primary(cluster))
-        if cluster.instances == 1 and cluster.guards_primary and pod and pod.node:
+        if cluster.instances == 1 and cluster.guards_primary and pod and pod.node and pod.needs_budget:
             text = f"PostgreSQL Cluster {cluster} has one instance, so its budget blocks the drain of Node {pod.node}"
             more = safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=2))
             outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
-            yield LastCopy(pod.node, str(cluster), text, (more, outage), "storage-setup")
+            yield LastCopy(pod.node, str(cluster), text, (more, outage), "storage-setup", only_blocks_drain=True)
 
 
 def shortages(state: State) -> Iterator[Shortage]:

@@ -18,7 +18,7 @@ _EVICTS_ALL, _EVICTS_LAST = "block-for-eviction", "block-for-eviction-if-contain
 
 
 def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCopy]:
-    """With kept disks, the block is all that a last replica costs, so it is reported as `last-copy`."""
+    """With kept disks and the default policy, the block is reported as `last-copy`, which existing waivers name."""
     for volume, replicas in in_use(state):
         copies = {each.node for each in replicas if state.is_copy(each)}
         moves = policy in (_EVICTS_ALL, _EVICTS_LAST) and _has_another_home(state, volume, copies)
@@ -27,11 +27,15 @@ def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCop
         if len(copies) == 1 and policy in ("", _DEFAULT, _EVICTS_ALL, _EVICTS_LAST):
             text = "has its last replica here, which blocks the drain"
             found = hold(copies.pop(), volume, text, spread(state, volume), _outage(state, volume))
-            yield found if kept else replace(found, rule="storage-setup")
+            yield found if kept and policy in ("", _DEFAULT) else _as_setup(found)
         elif policy == _EVICTS_ALL:
             text = f"has no Node to move a replica to, so with the {DRAIN_POLICY} {policy} the drain never ends"
             fix = safe(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", _setting(state, _DEFAULT))
-            yield from (replace(hold(node, volume, text, fix), rule="storage-setup") for node in sorted(copies))
+            yield from (_as_setup(hold(node, volume, text, fix)) for node in sorted(copies))
+
+
+def _as_setup(found: LastCopy) -> LastCopy:
+    return replace(found, rule="storage-setup", only_blocks_drain=True)
 
 
 def _has_another_home(state: State, volume: Volume, taken: set[str]) -> bool:

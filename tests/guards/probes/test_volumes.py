@@ -178,6 +178,23 @@ def test_a_setup_that_blocks_the_drain_holds_its_machine_and_has_its_own_waiver(
     assert [each.urgent for each in held(during)] == [False]
 
 
+@pytest.mark.parametrize(
+    "machine",
+    [
+        {"spec": {"deletion": {"nodeDrainTimeoutSeconds": 60}}},
+        {"metadata": {"name": "w-1", "annotations": {"machine.cluster.x-k8s.io/exclude-node-draining": ""}}},
+    ],
+    ids=["timeout", "no drain"],
+)
+def test_a_blocked_drain_does_not_hold_a_machine_that_does_not_wait_for_it_but_its_data_does(world, machine):
+    world.cluster("node-w-1")
+    world.objects["clusters", "pg"]["spec"]["enablePDB"] = True
+    poll = make_poll(w=OLD, **BOTH)
+    probes = Prober(Stored([stored("Machine", "w-1") | machine]), poll.parameters, {Probe.STORAGE: ""})
+    found = probes.with_results(poll.snapshot).probed.outcomes[Probe.STORAGE]
+    assert [each.rule for each in found] == ["last-copy"]
+
+
 def test_a_setup_that_may_not_be_read_is_reported_and_holds_nothing(world, monkeypatch):
     monkeypatch.setattr("guards.probes.volumes.copies_of", lambda *_: Copies(unchecked=(("ns/policy", "why"),)))
     poll = probed(w=OLD)

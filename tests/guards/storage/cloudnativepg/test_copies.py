@@ -79,6 +79,20 @@ def test_a_single_instance_holds_its_node_while_its_budget_would_block_the_drain
     assert patches == [("w1", """'{"spec":{"instances":2}}'"""), ("w1", """'{"spec":{"enablePDB":false}}'""")] * blocks
 
 
+@pytest.mark.parametrize(
+    ("part", "fields"),
+    [
+        ("metadata", {"deletionTimestamp": "2026-01-01T00:00:00Z"}),
+        *(("status", {"phase": phase}) for phase in ("Pending", "Succeeded", "Failed")),
+    ],
+)
+def test_a_single_instance_on_a_dead_node_does_not_block_the_drain_that_repairs_it(part: str, fields: dict) -> None:
+    world = World().cluster("w1")
+    world.objects["clusters", "pg"]["spec"]["enablePDB"] = True
+    world.objects["pods", "pg-1"][part] |= fields
+    assert [each.rule for each in copies(world).last] == ["last-copy"]
+
+
 def test_only_the_claims_that_an_existing_cluster_controls_are_covered() -> None:
     world = World().cluster("w1").cluster("w2", name="gone")
     del world.objects[CLAIMS, "pg-1-wal"]["metadata"]["ownerReferences"], world.objects["clusters", "gone"]

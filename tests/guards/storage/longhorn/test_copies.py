@@ -205,3 +205,15 @@ def test_kept_disks_still_require_the_drain_policy() -> None:
     world = World(Disks.KEPT)
     with pytest.raises(Forbidden):
         copies_of(world.entry, without_the_drain_policy(world))
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize("nodes", ["w1", "w1 w2 w3"])
+def test_eviction_that_cannot_end_matters_only_to_a_drain_without_a_timeout(disks: Disks, nodes: str) -> None:
+    world = World(disks)
+    world.add(SETTING, "node-drain-policy", value="block-for-eviction")
+    world.volume("data", *nodes.split(), dataLocality="strict-local")
+    last = world.copies().last
+    assert [each.node for each in last if each.only_blocks_drain] == nodes.split()
+    assert held(world) == ["w1 app/data"] * (disks is Disks.WIPED and nodes == "w1")
+    assert all(each.only_blocks_drain == (each.rule == "storage-setup") for each in last)
