@@ -42,19 +42,21 @@ def copies(entry: Entry, reader: Client) -> Copies:
     namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
     apps = (MONITORS,) if wiped else (MONITORS, OSDS)
     claims = [name for app in apps for each in reader.list(DEPLOYMENT, namespace, app, _claims) for name in each]
-    monitors, osds = _daemons(reader, namespace, MONITORS), Counter(e.node for e in _daemons(reader, namespace, OSDS))
+    monitors, osds = _daemons(reader, namespace, MONITORS), _daemons(reader, namespace, OSDS)
     last = list(lost_quorums(namespace, Counter(each.node for each in monitors)))
     if wiped:
         for kind in POOL_OWNERS:
             for owner in reader.list(kind, namespace, "", dict):
-                last += lost_pools(kind.name, owner, osds)
+                last += lost_pools(kind.name, owner, Counter(each.node for each in osds))
     states = reader.list(CEPH_CLUSTER, namespace, "", health)
     obstacles = [each for state in states for each in setup.lasting_warnings(namespace, state)]
     obstacles += setup.stranded_monitors(namespace, monitors)
+    held = [(each, osds) for each in obstacles]
     if not any(reader.list(POD, namespace, TOOLBOX, is_ready)):
-        obstacles += [setup.missing_toolbox(namespace)]
-    for name, text, remedies in obstacles:
-        last += (LastCopy(node, f"{namespace}/{name}", text, remedies, "storage-setup") for node in sorted(osds))
+        held += [(setup.missing_toolbox(namespace), [each for each in osds if each.pinned])]  # the others need no step
+    for (name, text, remedies), daemons in held:
+        nodes = sorted({each.node for each in daemons})
+        last += (LastCopy(node, f"{namespace}/{name}", text, remedies, "storage-setup") for node in nodes)
     missing = tuple(each for state in states for each in shortages(namespace, state))
     return Copies(frozenset(f"{namespace}/{name}" for name in claims), tuple(last), missing=missing)
 

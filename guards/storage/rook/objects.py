@@ -62,6 +62,8 @@ class Daemon:
     node: str
     ready: bool
     finished: bool
+    pinned: bool
+    """Whether it is bound to its Node, unlike a portable OSD."""
     address: str
     """The address that it announces on the host network. Empty on the pod network."""
     node_addresses: frozenset[str]
@@ -76,6 +78,7 @@ def daemon(pod: Object) -> Daemon:
         node=text(pod, "spec", "nodeName"),
         ready=is_ready(pod),
         finished=text(pod, "status", "phase") in ("Succeeded", "Failed"),
+        pinned=bool(mapping(pod, "spec", "nodeSelector")),
         address=announced if flag(pod, "spec", "hostNetwork") else "",
         node_addresses=frozenset(filter(None, addresses)),
     )

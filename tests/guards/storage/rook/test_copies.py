@@ -9,7 +9,8 @@ from guards.storage.rook.copies import copies
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 from tests.guards.storage.rook.scripted import Scripted, pod
 
-TOOLS, OSD = pod("rook-ceph-tools", "b"), pod("rook-ceph-osd", "a")
+TOOLS, PORTABLE = pod("rook-ceph-tools", "b"), pod("rook-ceph-osd", "a")
+OSD = PORTABLE | {"spec": PORTABLE["spec"] | {"nodeSelector": {"kubernetes.io/hostname": "a"}}}
 
 
 def daemon(app: str, name: str, node: str, phase: str = "Running") -> Object:
@@ -98,6 +99,10 @@ def obstacles(disks: Disks = Disks.WIPED, **objects: list[Object]) -> dict[str, 
 def test_node_with_osds_is_held_without_a_toolbox(disks: Disks, toolbox: list[Object]) -> None:
     assert list(obstacles(disks, Pod=[OSD, *toolbox])) == ["rook-ceph/rook-ceph-tools"]
     assert obstacles(disks) == {}
+
+
+def test_portable_osds_need_no_step_and_so_no_toolbox() -> None:
+    assert obstacles(Pod=[PORTABLE]) == {}
 
 
 @pytest.mark.parametrize(
