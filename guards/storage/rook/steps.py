@@ -21,6 +21,7 @@ from guards.storage.rook.objects import (
     osd_deployment,
 )
 from guards.storage.rook.toolbox import require_toolbox, toolbox_of
+from guards.storage.rules import may_return
 from guards.storage.steps import Action, Call, Record, Refused, node_named
 
 
@@ -104,6 +105,7 @@ def _successor(call: Call) -> successor.Successor:
         labels=_labels(call, node) if node else {},
         deployments=_deployments(call),
         listed=next(iter(call.reader.list(CEPH_CLUSTER, namespace, "", listed_nodes)), None),
+        discarded=not may_return(call.entry, call.values),
     )
 
 

@@ -22,6 +22,8 @@ class Successor:
     """Those of all Nodes."""
     listed: frozenset[str] | None
     """The CephCluster's `storage.nodes`. None if it does not choose its Nodes by name."""
+    discarded: bool
+    """Whether the step has deleted the recorded Deployments. Otherwise their device paths may be stale."""
 
     @property
     def own(self) -> list[OsdDeployment]:
@@ -43,18 +45,21 @@ def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: 
     idle = [each for each in successor.own if each.uuid not in running]
     purged = [each for each in idle if each.uuid in recorded.osds and not current.having([each.uuid])]
     yield from _listing(successor)
-    if purged:
-        names = " ".join(each.name for each in purged)
+    names = " ".join(each.name for each in purged)
+    delete = successor.kubectl(f"delete deployment {names}")
+    skipped = f"see whether Rook skips a disk because it is not wiped completely ({WIPING}), or is filtered out"
+    if purged and successor.discarded:
         cause = "Rook has found a purged OSD again, so its disk was not wiped completely"
         find = Step(f"{cause}. Look up its ROOK_BLOCK_PATH", successor.kubectl(f"describe deployment {names}"))
-        delete = successor.kubectl(f"delete deployment {names}")
         yield safe(f"wipe only that disk ({WIPING}), and delete its Deployment", delete, find)
+    elif purged:
+        yield safe("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
+        yield inspection(skipped, _preparation(successor))
     elif idle:
         describe = successor.kubectl(f"describe deployment {' '.join(each.name for each in idle)}")
         yield inspection("find out why a new OSD is not up and in", describe)
     else:
-        text = f"see whether Rook skips a disk because it is not wiped completely ({WIPING}), or is filtered out"
-        yield inspection(text, _preparation(successor))
+        yield inspection(skipped, _preparation(successor))
     describe = f"kubectl describe node {successor.node}"
     yield inspection("see whether the Node's labels and taints fit the CephCluster's placement", describe)
     yield _restart(successor)

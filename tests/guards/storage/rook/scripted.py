@@ -64,6 +64,7 @@ class Scripted:
 
     def call(self, disks: Disks = Disks.WIPED, node: str = "a", successor: str | None = None) -> Call:
         values = {"node": node, "successor_node": node if successor is None else successor}
+        values |= {"machine": "old", "successor": "new" if values["successor_node"] else ""}
         return Call(Entry(StorageKind.ROOK, disks, NAMESPACE), values, self, lambda: self, lambda _: None, print)
 
     def applied(self, actions: Sequence[Action]) -> list[str]:

@@ -1,5 +1,7 @@
 """Which OSDs count as a successor's, and the advice if some are missing."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.shared.storage import Disks
@@ -79,6 +81,16 @@ def test_node_list_is_the_first_cause_only_if_it_lacks_the_successor(ceph: Scrip
 def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, verb) -> None:
     purged(ceph).objects["Deployment"].append(osd_deployment(0, uuid, "d.lab"))
     assert counted(ceph).causes[0].command.split()[3] == verb
+
+
+@pytest.mark.parametrize(("disks", "successor"), [(Disks.KEPT, "new"), (Disks.WIPED, "old")], ids=["kept", "in place"])
+def test_device_path_of_a_deployment_that_may_be_left_over_is_never_to_be_wiped(ceph, disks, successor) -> None:
+    """A person has purged the OSD of a dead disk, whose path now names its neighbour."""
+    purged(ceph).objects["Deployment"].append(osd_deployment(0, "uuid-0", "d.lab"))
+    call = ceph.call(disks, successor="d")
+    (found,) = steps.capacity(replace(call, values={**call.values, "successor": successor}), RECORD)
+    assert found.causes[0].commands == ("kubectl -n rook-ceph delete deployment rook-ceph-osd-0",)
+    assert "wipe only" not in str(Refused("", remedies=found.causes))
 
 
 def test_longest_advice_fits_into_the_runs_message(ceph: Scripted) -> None:
