@@ -97,3 +97,25 @@ def test_before_hook_that_uses_up_every_window_is_not_repeated_in_silence():
     run = lab.run(2 * 3600, windows="00:00 20m; 00:40 20m; 01:20 20m", pollInterval="2m")
     told = [each.text for each in lab.urgent] + [run.sentence] * (run.exit is not None)
     assert lab.removed or any(says(text, "prepare") for text in told)
+
+
+def test_a_held_scale_down_does_not_take_one_of_two_dead_workers_out_of_the_budget() -> None:
+    world = Outage({"a": 3}, strict=True, soak=60)
+    world.git.commit("cp")
+    world.fail("a-1", "a-2")
+    world.mark("a-1")
+    world.cluster.scale("a", 2)
+    run = world.run()
+    assert (run.exit, world.permitted, "[G2]" in run.sentence) == (3, [], True)
+
+
+def test_the_permit_for_an_unfilled_replica_is_withheld_if_it_could_take_an_annotated_machine() -> None:
+    world = Outage({"a": 4}, copies=2, budget=3, deletion_order="Oldest")
+    world.git.commit("a")
+    world.lose_hosts("a-1", "a-3")
+    world.mark("a-3")
+    world.cluster.after(200, faults.delete, world.cluster, "a-1")
+    world.recorder.deleted_by_hand.add("a-1")
+    run = world.run(seconds=600)
+    assert (world.history.grants, world.removed) == ([], ["a-1"])
+    assert "the same permit could then take a-3" in run.log

@@ -7,6 +7,7 @@ workers, then the workers that may hold data.
 from collections.abc import Iterator
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.data_safety import with_data
 from guards.core.gate.conditions.priority import queue
 from guards.core.gate.machines.damage import candidates, damage, doubt, down_with_data, in_flight, last_copies
 from guards.core.gate.machines.order import certainly_first, living
@@ -29,6 +30,9 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     if pool.scope is Scope.WORKERS:
         yield from _no_successor_before_the_upgrade(poll, pool, removal)
         yield from _not_requested(poll, pool, removal)
+    if len(going := with_data(removal)) > 1:
+        text = f"Cluster API would remove {names(going)} in one write, and a repair run allows one machine at a time"
+        yield Finding("scale-down", text)
     yield from _wrong_machine(poll, pool, removal)
     if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
         yield from _others_go_first(poll)

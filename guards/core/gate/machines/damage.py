@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from guards.core.gate.machines.accounting import members
 from guards.core.gate.machines.emptiness import never_booted
 from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.removals import Removal, is_empty
@@ -10,7 +11,6 @@ from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, is_ready, others
 from guards.core.run_state import RunState
-from guards.core.wording import few
 from guards.parameters import Scope
 from guards.shared.storage import Disks, parse_storage
 
@@ -72,7 +72,7 @@ def doubt(poll: Poll, machine: Machine) -> str:
         if found.error:
             return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
         if unclaimed := sorted(set(found.beats).difference(m.node for m in poll.snapshot.machines)):
-            return f"Node {few(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
+            return f"Node {unclaimed[0]} belongs to no Machine, and may run on the host of {machine.name}"
     return ""
 
 
@@ -92,8 +92,16 @@ def in_flight(poll: Poll) -> list[Machine]:
         m.uid for p in snapshot.pools if len(machines := snapshot.machines_in(p)) > p.replicas for m in machines
     }
 
+    # A MachineSet deletes a Machine only some time after its replicas were lowered.
+    doomed = {
+        m.uid
+        for pool in snapshot.pools
+        for each in pool.sets
+        for m in by_priority(snapshot, pool, living(members(snapshot, pool, each)))[: -each.replicas or None]
+    }
+
     def is_awaited(machine: Machine) -> bool:
-        if is_departing(machine) or machine.updating:
+        if is_departing(machine) or machine.updating or machine.uid in doomed:
             return True
         unwanted = is_empty(poll, machine) and (bool(machine.outdated) or machine.uid in shrinking)
         return machine.uid not in found and not (unwanted or is_back(machine, poll))

@@ -6,6 +6,7 @@ in Cluster API.
 
 import math
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.model import Machine, Pool, Snapshot
@@ -64,6 +65,12 @@ def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine
     """
     rest = max((_priority(snapshot, pool, m) for m in machines if m.uid not in uids), default=-math.inf)
     return sum(_priority(snapshot, pool, m) > rest + MARGIN for m in machines if m.uid in uids)
+
+
+def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -> bool:
+    """Return whether the worker's MachineSet could pick it before a Machine that has no Node yet."""
+    new = replace(worker, node="", goes_first=False, updating="")
+    return _priority(snapshot, pool, worker) + MARGIN >= _priority(snapshot, pool, new)
 
 
 def may_swap(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
