@@ -66,7 +66,7 @@ def test_window_does_not_end_late_after_a_step_back():
     world.install(windows="23:00 85m")
     world.git.commit("a")
     world.cluster.after(300, world.disturber.step_clocks, -1800)
-    world.run(seconds=HOUR)
+    world.run(seconds=50 * 60)
     assert world.removed
     assert all(each.at < 25 * 60 for each in world.history.grants)
 
@@ -104,3 +104,12 @@ def test_explain_does_not_offer_to_spend_the_expired_permit_of_a_dead_run():
     extra_faults.start_provider(world.cluster)
     world.cluster.advance(60)
     assert world.removed == []
+
+
+def test_a_run_does_not_time_out_while_a_clock_that_was_set_back_catches_up():
+    world = Outage({"a": 2})
+    world.git.commit("a")
+    world.on("ready", world.disturber.step_clocks, -HOUR, delay=3)
+    run = world.run(seconds=2 * HOUR)
+    assert (run.exit, len(world.removed)) == (0, 2)
+    assert "dated in the future" in run.log

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Machine
-from guards.core.poll import Poll
+from guards.core.poll import Poll, is_ready
 from guards.core.run_state import ClockRecord, RunState, longer
 
 LARGEST_SKEW = timedelta(seconds=30)
@@ -79,6 +79,15 @@ def dated_ahead(poll: Poll) -> list[Machine]:
     """Return the machines whose Ready condition is dated in the future, so that no timer of theirs runs yet."""
     latest = poll.snapshot.server_time + LARGEST_SKEW
     return [m for m in poll.snapshot.machines if (m.ready_since or m.created_at) > latest]
+
+
+def is_catching_up(poll: Poll, within: timedelta) -> bool:
+    """Return whether all machines are Ready, but a step back has stopped their timers during the last `within`."""
+    clock, earliest = poll.memory.clock, poll.snapshot.server_time - within
+    if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
+        return False
+    dates = (m.ready_since or m.created_at for m in poll.snapshot.machines)
+    return any(max(clock.jumped_at, earliest) < at <= clock.jumped_at + clock.set_back for at in dates)
 
 
 def jumps_for_too_long(poll: Poll) -> bool:
