@@ -156,7 +156,7 @@ class Wait:
 
     @property
     def finding(self) -> Finding:
-        held = f"{self.before} is held" if self.before else "all machines are up to date"
+        held = f"{self.before} {'are' if ', ' in self.before else 'is'} held" if self.before else "not finished yet"
         return Finding(self.rule, f"{held}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
 
 

@@ -33,7 +33,7 @@ from workflows.live.quorum import lost_quorum
 from workflows.live.replacements import describe, replacements_of
 from workflows.live.situation import Situation
 
-NOT_YET = "Do not submit a run before the cause is fixed: it would be refused."
+NOT_YET = "Do not submit an ordinary run before the cause is fixed: it would be refused."
 
 
 def not_yet(now: Situation, ways: Iterable[Remedy] = ()) -> tuple[str, ...]:

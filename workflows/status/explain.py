@@ -51,7 +51,7 @@ def advice(now: Situation, storage: Sequence[Insight] = ()) -> Advice:
         brakes = [one for each in problems for one in each.remedies if one.purpose is Purpose.BRAKE]
         remedies = [*urgent[0].remedies, *brakes]
     else:
-        remedies = [one for each in found for one in each.remedies]
+        remedies = [one for each in found for one in each.remedies if one.purpose is not Purpose.EXPLAIN]
         if not any(one.purpose is Purpose.INSPECT for one in remedies):
             remedies += to_look_at(now, problems)
     shown = [each for each in found if not (urgent and each.level is Level.INFO and each.rule == "G4")]

@@ -6,11 +6,14 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.hooks import is_due, round_of, subject_of
 from guards.core.gate.conditions.records import open_replacements, pool_of
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.damage import down_with_data
+from guards.core.gate.machines.health import is_down
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.shared.remedies import Remedy, Step, by_loss, safe
+from guards.core.wording import names
+from guards.shared.remedies import Remedy, Risk, Step, by_loss, safe
 
 _REPAIRS = {
     "check": "repair what the check reports, and the run continues",
@@ -60,7 +63,17 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
     while the old Machine exists, because that uses the budget with or without a record.
     """
     stored = as_stored(poll, record) if record.gone_at else None
-    return (*_skipping_hooks(poll, stored), commands.closing(poll, record)) if stored else ()
+    return (*_skipping_hooks(poll, stored), only_closing(poll, record)) if stored else ()
+
+
+def only_closing(poll: Poll, record: Replacement) -> Remedy:
+    """Return how to close a record. It may be the only evidence that a machine which is down has missed a wipe."""
+    text, command = commands.how_to_close(record), commands.close(poll, record.name)
+    down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))
+    if unnamed := [m for m in down if m.uid not in poll.memory.last_copies]:
+        text += f", and lets a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
+        return Remedy(text, command, Risk.DATA)
+    return Remedy(text, command, Risk.SAFEGUARDS)
 
 
 def _skipping_hooks(poll: Poll, record: Replacement) -> Iterator[Remedy]:

@@ -131,9 +131,8 @@ def close(poll: Poll, replacement: str) -> str:
     return _patch(poll, "merge", {"status": {"replacements": {replacement: None}}})
 
 
-def closing(poll: Poll, record: Replacement) -> Remedy:
-    text = f"close {record}, which discards {record.closing_discards}"
-    return Remedy(text, close(poll, record.name), Risk.SAFEGUARDS)
+def how_to_close(record: Replacement) -> str:
+    return f"close {record}, which discards {record.closing_discards}"
 
 
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:

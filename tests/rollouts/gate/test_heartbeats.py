@@ -85,7 +85,7 @@ def test_a_node_that_dies_after_the_last_replacement_withholds_success_until_it_
     run = cluster.run(scope="workers")
     run.succeeded()
     assert returns[0] < cluster.seconds < returns[0] + 20
-    assert "all machines are up to date: Node cp-1" in run.logged("heartbeat")
+    assert "not finished yet: Node cp-1" in run.logged("heartbeat")
 
 
 def test_a_waiting_run_does_not_end_as_converged_while_a_node_is_silent():

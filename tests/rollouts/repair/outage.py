@@ -38,6 +38,8 @@ class Outage(World):
         settings = Settings(**{"repair_after": REPAIR_AFTER, "poll_interval": 60} | checked | options)
         super().__init__(replace(PLAIN, workers=workers, settings=settings, **{"storage_pools": (*workers,)} | own))
         self.git, self.history.attended = self._repository, False
+        for name in workers:
+            self.cluster.change(name, deletion_order=self.scenario.deletion_order)
         self.nudges = True
         """Whether each grant ends the back-off of the MachineDeployment controller."""
         self.cluster.listeners.append(self._skip_the_back_off)
@@ -61,10 +63,10 @@ class Outage(World):
         self.recorder.observe()
         self.cluster.advance(seconds)
 
-    def lose_hosts(self, *names: str) -> None:
+    def lose_hosts(self, *names: str, seconds: float = REPAIR_AFTER + 60) -> None:
         for name in names:
             self.cluster.machine(name).server = ""
-        self.fail(*names, fault=faults.power_loss)
+        self.fail(*names, fault=faults.power_loss, seconds=seconds)
 
     def mute(self, node: str, until: float) -> None:
         """Stop the heartbeats of a Node that stays Ready."""

@@ -125,5 +125,7 @@ def what_comes_next(poll: Poll) -> Finding:
     ordinary = next_run(poll)
     ways: tuple[Remedy, ...] = remedies(poll) if down else ()
     if plan(ordinary) and not is_over_budget(poll):
-        ways += (new_run(commands.submit(ordinary), text="continue the rollout"),)
+        # A repair run that found nothing to do has not acknowledged an earlier failure.
+        submit = commands.submit(ordinary, acknowledge=bool(down))
+        ways += (new_run(submit, text="continue the rollout"),)
     return Finding("repair", state, remedies=ways)

@@ -41,7 +41,7 @@ from tests.support.gate.builders import (
 )
 
 SKIPPABLE = check(skip_for_repair=True)
-NOT_SEEN = "this run did not see the check pass until w-1 failed"
+NOT_SEEN = "this run did not see the check passing at the time when w-1 failed"
 
 
 @pytest.mark.parametrize(

@@ -173,7 +173,7 @@ def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_
     assert (wait.urgent, wait.remedies[-1].command) == (True, OVERRIDE.format("w-1"))
     assert wait.reason == (
         "it is broken, but check ceph does not pass, and the check does not set skipForRepair; "
-        "this run did not see the check pass until w-1 failed"
+        "this run did not see the check passing at the time when w-1 failed"
     )
 
 
