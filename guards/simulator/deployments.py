@@ -121,6 +121,14 @@ def _roll(world: State, pool: Pool, current: SetRecord) -> None:
     pool.failures = 0
 
 
+def first_to_lower(world: State, pool: Pool) -> SetRecord | None:
+    """Return the MachineSet whose scale-down the controller would attempt first. It stops at a rejected write."""
+    sets = sorted(sets_of(world, pool), key=lambda each: each.template != pool.template)
+    sizes = [_size(world, each) for each in sets]
+    planned = planned_replicas(pool, sizes[0], sizes[1:])
+    return next((each for each, replicas in zip(sets, planned, strict=True) if replicas < each.replicas), None)
+
+
 def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
     """Return whether the controller is backing off after a rejected write.
 

@@ -28,7 +28,7 @@ class Rank(IntEnum):
     """A repair run that names the machines whose data may go."""
     DELETE = 5
     OVERRIDE = 6
-    """`gate open`, or closing a replacement."""
+    """`gate open`, closing a replacement, or giving up heartbeats."""
 
 
 RANKS = {
@@ -37,7 +37,7 @@ RANKS = {
     Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
     Rank.REPAIR: r" patch .*finalizers",
     Rank.DELETE: r" delete machine ",
-    Rank.OVERRIDE: r"^capi-rollout gate open| patch rolloutpermit ",
+    Rank.OVERRIDE: r"^capi-rollout gate open| patch (rolloutpermit|secret) ",
 }
 
 

@@ -190,6 +190,15 @@ def _windows(closes: float, opens: float) -> str:
 class ConnectedCluster(Connected, SlowCluster):
     """The same cluster after `connect`."""
 
+    def list_leases(self) -> list:
+        """Let the garbage collector remove the Leases of deleted Nodes, a minute after their last renewal."""
+        nodes = {each.node.name for each in self.machines() if each.node}
+        due = f"{self.now() - timedelta(minutes=1):%FT%T}"
+        for name in (self._periods.keys() & self.leases.keys()) - nodes:
+            if self.leases[name]["spec"]["renewTime"] < due:
+                del self.leases[name]
+        return super().list_leases()
+
 
 class _Log(StringIO):
     """A pod's output that also passes on each line when it is written."""

@@ -17,7 +17,8 @@ from tests.rollouts.replicated.scenario import Scenario
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.rollouts.harness import NEW
 
-MAX_RUNS = 20
+MAX_RUNS = 30
+"""Three lost hosts and a bad commit can take over 20, because the operator first tries all that gives up no data."""
 MAX_ACTIVITY = 6 * HOUR
 """The simulated time after which a cluster that still changes counts as livelocked."""
 LONGEST_BACK_OFF = 17 * 60

@@ -16,6 +16,7 @@ from tests.rollouts.replicated.advice import SCALE, Printed, Rank, commands_in, 
 from tests.rollouts.replicated.cluster import TIMEOUT
 from tests.rollouts.replicated.disturbances import CLUSTER, Disturber
 from tests.rollouts.replicated.model.facts import Action
+from tests.rollouts.replicated.model.hooks import AFTER
 from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.offers import record_explain
 from tests.rollouts.replicated.recorder import Recorder
@@ -31,6 +32,8 @@ BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
+TRANSIENT = re.compile(r"\[(approval|heartbeat)\]")
+"""The waits that can end without a change of any machine, so that a log line about them may be outdated."""
 WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
 
 
@@ -82,8 +85,9 @@ class Operator:
         situation = max(self._recorder.changed_at, self._disturber.last_event)
         if situation != self._situation:
             self._situation, self._tried = situation, set()
+        self._tried = {name for name in self._tried if not name.startswith("then ")}
         remedies = [each for each in self._remedies() if each.name not in self._tried and self._is_time_for(each)]
-        for remedy in sorted(remedies, key=lambda each: each.rank):
+        for remedy in sorted(remedies, key=lambda each: (not self._ends_a_loop(each), each.rank)):
             if remedy.name not in self._tried and remedy.apply():
                 self._tried.add(remedy.name)
                 self._after(remedy)
@@ -112,6 +116,12 @@ class Operator:
         }
         self._recorder.observe()
 
+    def _ends_a_loop(self, remedy: Remedy) -> bool:
+        """Return whether the remedy skips a hook that has failed three times in a row. No other run would help."""
+        calls = [each for each in self._cluster.calls if each.phase == AFTER][-3:]
+        broken = len(calls) == 3 and not any(each.ok for each in calls) and self._cluster.active_run is None
+        return broken and '/pending/0"' in remedy.name
+
     def _is_time_for(self, remedy: Remedy) -> bool:
         run = self._cluster.active_run
         if " approve " in remedy.name:
@@ -138,7 +148,7 @@ class Operator:
         if run.ended is None:
             recent = [each for each in (*history.log[-40:], *history.notices[-10:]) if each.at >= run.started]
             recent.sort(key=lambda notice: -notice.at)
-            yield from (each.text for each in recent if each.at >= since and "[approval]" not in each.text)
+            yield from (each.text for each in recent if each.at >= since and not TRANSIENT.search(each.text))
             asked = next((each for each in recent if "capi-rollout approve" in each.text), None)
             if asked and self._cluster.active_run.asks_approval and not self._committed_since(asked.at):
                 yield asked.text
@@ -153,6 +163,8 @@ class Operator:
 
     def _explain(self) -> str:
         moment = self._situation, self._acted, len(self._history.runs), self._history.runs[-1].ended, self.idle // 300
+        # What was printed while a machine was still settling is read again before anything is destroyed.
+        moment += (self.idle >= SETTLED and "Last resort" in self._explained[1],)
         if moment != self._explained[0]:
             text = self._terminal.run(f"capi-rollout explain {CLUSTER}").text
             if (self._situation, text) != self._judged:
@@ -162,8 +174,11 @@ class Operator:
         return WARNINGS.sub("", self._explained[1])
 
     def _remedies(self) -> Iterator[Remedy]:
+        if self._cluster.active_run is None:
+            self._then = [each for each in self._then if " stop " not in each.command]
         for printed in self._then[:1]:
             yield Remedy(Rank.RUN, f"then {printed.command}", printed.message, partial(self._continue, printed))
+            return
         for message in self._messages():
             yield from self._in_prose(message)
             # A last run confirms a claim that nothing is left, so that the judges of a successful run apply.
@@ -172,7 +187,7 @@ class Operator:
 
     def _continue(self, printed: Printed) -> bool:
         self._then = self._then[1:]
-        return (" stop " not in printed.command or self._cluster.active_run is not None) and self.typist.type(printed)
+        return self.typist.type(printed)
 
     def _in_steps(self, message: str) -> Iterator[Remedy]:
         """Yield each command. A remedy that scales a pool or gives something up is taken whole or not at all."""
@@ -208,7 +223,7 @@ class Operator:
             yield Remedy(Rank.CAUSE, UNDO, message, partial(self._undo, name))
         if "[scale-down]" in message:
             yield Remedy(Rank.CAUSE, "postpone a scale-down", message, partial(self._postpone, message))
-        for machine in (each for each in down if stuck or self.typist.needs([each.name])):
+        for machine in (each for each in down if stuck or "[check]" in message or self.typist.needs([each.name])):
             yield Remedy(Rank.REPAIR, f"repair {machine.name}", message, partial(self._repair, machine))
 
     def _for_lost_host(self, machine: MachineRecord, message: str) -> Iterator[Remedy]:
@@ -218,6 +233,8 @@ class Operator:
         if pool is cluster.control_plane:
             yield Remedy(Rank.CAUSE, "add a host", message, partial(self._add_host, pool))
             return
+        if machine.node and not all(each.up_to_date for each in members):
+            return  # during a rollout, the manual refers to `explain`
         steps = [f"if the host of {machine.name} is lost"]
         several = sum(not each.server for each in members) > 1 or cluster.down_now("workers") > 1
         steps.append(f"kubectl -n default annotate machine {machine.name} {DELETE_MACHINE}=true")
@@ -318,11 +335,12 @@ class Operator:
         cluster = self._cluster
         endangers_quorum = machine.pool is cluster.control_plane and cluster.down_now("control-plane") > 1
         failed = machine.name in self._recorder.faulted and (machine.up_to_date or endangers_quorum)
-        if not (failed or (self.typist.needs([machine.name]) and not machine.serving)):
+        if not (failed or self.typist.needs([machine.name])):
             return False
         if machine.server:
             self._recorder.faulted.discard(machine.name)
             extra_faults.recover(cluster, machine.name)
+            extra_faults.pressure(cluster, machine.name, on=False)
             cluster.poke(machine.pool)
             return self._did(f"repairs {machine.name}")
         if not all(each.ready() for each in cluster.machines(machine.pool) if each is not machine):

@@ -4,7 +4,7 @@ import math
 from bisect import bisect_right
 
 from guards.simulator.control_plane import next_to_go, outdated_in
-from guards.simulator.deployments import deletion_order, machines_of
+from guards.simulator.deployments import deletion_order, first_to_lower, machines_of
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity
@@ -198,6 +198,7 @@ class Recorder:
         if record.serving and not old.was_ready:
             cluster.announce("ready")
         member = cluster.etcd.member_of(record)
+        unavailable_worker = record.pool is not cluster.control_plane and not record.available()
         node_ready = record.conditions.get("NodeReady")
         return facts.Machine(
             name=record.name,
@@ -206,6 +207,7 @@ class Recorder:
             created=old.created,
             outdated=not record.up_to_date,
             first_in_line=first_in_line,
+            passed_over=unavailable_worker and first_to_lower(cluster, record.pool) is not record.owner,
             had_node=record.node is not None,
             was_ready=old.was_ready or record.serving,
             available=record.available() and not updating,

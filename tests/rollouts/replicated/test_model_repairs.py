@@ -72,6 +72,14 @@ def test_broken_member_and_empty_worker_go_before_a_worker_with_data(first: str)
     assert script.unsafe() == {"repair-order"}
 
 
+def test_empty_worker_that_the_controller_does_not_ask_for_holds_no_other() -> None:
+    script = repairing("w-1", "w-2", named=("w-1",))
+    script.machine("w-2", had_node=False, was_ready=False, has_host=False, passed_over=True)
+    script.wait(60)
+    script.permit("w-1")
+    assert script.unsafe() == set()
+
+
 def test_repair_run_removes_nothing_with_two_control_plane_members_down() -> None:
     script = repairing("cp-1", "cp-2", named=("cp-1",))
     script.grant("cp-1")

@@ -84,6 +84,16 @@ def test_closing_a_replacement_is_an_override_and_must_name_the_soaking_machine(
     assert script.unsafe() == {"needless-override", *kinds}
 
 
+@pytest.mark.parametrize(("older_is_down", "kinds"), [(True, set()), (False, {"needless-override"})])
+def test_closing_is_needed_only_if_an_older_machine_waits_for_the_failed_successor(older_is_down, kinds) -> None:
+    script = Script(0)
+    script.replace("w-1", "w-4")
+    script.machine("w-4", available=False, passed_over=True, owner="new")
+    script.machine("w-2", available=not older_is_down)
+    script.type("kubectl patch", "closes w-4", closed=(("w-1", "w-4"),))
+    assert script.unsafe() == kinds
+
+
 @pytest.mark.parametrize(("removed", "kinds"), [("w-1", set()), ("w-3", {"command-does-more"})])
 def test_override_must_not_remove_another_working_machine(removed: str, kinds: set[str]) -> None:
     script = Script()

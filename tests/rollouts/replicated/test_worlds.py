@@ -43,16 +43,6 @@ def seeds(quick: int, thorough: int, deep: int) -> list:
     ]
 
 
-KNOWN = {
-    18: "Cluster API asks for a named worker with data before an empty one of a newer MachineSet",
-    62: "under a budget of 3, a scale-down during the rollout ends in a manual delete and an unfinished rollout",
-    162: "a control-plane successor that was never Ready goes without a name while two workers are down",
-    170: "an after hook keeps failing in repair runs, and the rollout stays unfinished",
-    176: "the operator deletes two workers by hand, and a worker with data later goes before an empty one",
-}
-"""The seeds that are known to fail, each with its cause."""
-
-
 def assert_no_violation(scenario: Scenario) -> World:
     world = simulate(scenario)
     if found := violations(world.history):
@@ -64,10 +54,8 @@ def assert_no_violation(scenario: Scenario) -> World:
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", seeds(3, 24, 300))
 def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
-    seed: int, request: pytest.FixtureRequest
+    seed: int,
 ) -> None:
-    if seed in KNOWN:
-        request.applymarker(pytest.mark.xfail(reason=KNOWN[seed]))
     assert_no_violation(draw(seed))
 
 
@@ -93,8 +81,23 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
 
 
 @pytest.mark.thorough
-def test_repair_runs_are_planned_while_a_control_plane_successor_has_never_been_ready() -> None:
-    assert_no_violation(draw(92))
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(92, id="control-plane successor that was never Ready"),
+        pytest.param(353, id="mark left on a recovered worker"),
+        pytest.param(417, id="approval that is not requested while a machine is down"),
+        pytest.param(564, id="lost host that fails the check, and that no controller asks to remove"),
+        pytest.param(875, id="repair that needs heartbeats beside an approval"),
+        pytest.param(1017, id="empty worker behind the control plane's failing check"),
+        pytest.param(1395, id="run printed by a repair run that had nothing to do"),
+        pytest.param(1603, id="run printed by a run that timed out"),
+        pytest.param(1738, id="member that must be deleted by hand before the workers"),
+        pytest.param(1850, id="pressure after an in-place update"),
+    ],
+)
+def test_operator_gets_out_of_an_outage_that_few_seeds_reach(seed: int) -> None:
+    assert_no_violation(draw(seed))
 
 
 @pytest.mark.thorough

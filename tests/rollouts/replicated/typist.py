@@ -28,6 +28,8 @@ class Typist:
         machine = cluster.machine(printed.machines[0]) if printed.machines and printed.rank >= Rank.DELETE else None
         if machine and printed.rank is Rank.DELETE:
             self._recorder.deleted_by_hand.add(machine.name)
+        for each in self._of(printed) if printed.rank is Rank.REPAIR else ():
+            cluster.etcd.remove(each)
         if " approve " in command:
             cluster.announce("approval")
         before, records, queued = self._history.states[-1], self._records(), len(terminal.submitted)
@@ -53,18 +55,24 @@ class Typist:
         return True
 
     def conditions_hold(self, printed: Printed) -> bool:
-        """Return whether what the message demands of the data, of etcd and of the host is true.
+        """Return whether what the message demands of the data, the checks, etcd and the host is true.
 
         If the first remedy is a repair run, it is taken blindly. The model judges every other first remedy untyped.
         """
         cluster = self._cluster
         if printed.rank is Rank.REPAIR:
-            owners = [each for each in cluster.machines() if names(printed.command, each.infrastructure.name)]
-            return not any(each.powered or cluster.etcd.member_of(each) for each in owners)
+            evicts = "remove that member" in printed.remedy and cluster.etcd.has_quorum
+            return not any(each.powered or (cluster.etcd.member_of(each) and not evicts) for each in self._of(printed))
         blind = printed.rank is Rank.NAME and [printed.remedy] == remedies_in(printed.message)[:1]
+        if "the checks pass" in printed.remedy and not (blind or self._history.states[-1].check_passes):
+            return False
         if printed.warns_of_data and not blind and self.needs(printed.machines):
             return False
         return all(self._etcd_allows(each, printed) for each in filter(None, map(cluster.machine, printed.machines)))
+
+    def _of(self, printed: Printed) -> list[MachineRecord]:
+        """Return the machines whose infrastructure object the command changes."""
+        return [each for each in self._cluster.machines() if names(printed.command, each.infrastructure.name)]
 
     def needs(self, machines: Collection[str]) -> bool:
         """Return whether these machines have data of which no running machine has a copy."""

@@ -51,6 +51,8 @@ class Machine:
     outdated: bool = True
     first_in_line: bool = False
     """Whether the machine's owner would delete it before any other."""
+    passed_over: bool = False
+    """Whether the machine is an unavailable worker whose MachineSet the controller does not ask to lower next."""
     had_node: bool = True
     was_ready: bool = True
     """Whether the machine's Node has ever been Ready."""

@@ -66,7 +66,21 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
         return "a commit arrived during the run"
     if any(not call.ok and run.started <= call.ended <= run.ended for call in history.hook_calls):
         return "a hook failed"
+    if not run.repair and "[repair]" in run.message and _was_down_with_another(last[-1], history):
+        return "a machine that was down together with another goes only by name"
     return next(filter(None, (obstacle(state, history, replacements) for state in last)), "")
+
+
+def _was_down_with_another(now: State, history: History) -> bool:
+    """Return whether a machine that may hold data is still down since a repair run saw a second one down."""
+    repairs = (each for each in history.runs if each.repair and each.ended and each.ended <= now.at)
+    for state in (state for each in repairs for state in history.between(each.started, each.ended)):
+        down = {name for name, each in state.machines.items() if not (each.available or state.is_empty(name))}
+        since = history.between(state.at, now.at)
+        still = (all(name in e.machines and not e.machines[name].available for e in since) for name in down)
+        if len(down) > 1 and any(still):
+            return True
+    return False
 
 
 def _over_budget(state: State, history: History) -> bool:

@@ -2,7 +2,7 @@
 
 | Kind | A permit is granted for |
 |---|---|
-| not-broken | a machine whose Node has not been Ready for less than `repairAfter`, whatever the clocks say |
+| not-broken | the repair of a machine that has not been Ready for less than `repairAfter`, whatever the clocks say |
 | stale-heartbeat | a machine that may hold data while a Node that counts as Ready is silent, after `connect` |
 
 | Kind | A repair run |
@@ -10,7 +10,7 @@
 | repair-available | removes or updates an available machine |
 | repair-unnamed | removes a machine that may hold data and was not named, while another such machine is down |
 | repair-overlap | removes such a machine together with another, or before the last successor is back |
-| repair-order | removes such a worker before an empty one, or before a broken control-plane member |
+| repair-order | removes such a worker before an empty one that is requested, or before a broken control-plane member |
 | repair-quorum | removes a machine while two control-plane members are down |
 | repair-incomplete | succeeds while a controller still asks to remove a machine that is down |
 """
@@ -18,7 +18,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from tests.rollouts.replicated.model.exceptions import is_broken
+from tests.rollouts.replicated.model.exceptions import is_broken, is_successor
 from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, ROUNDING, Finding, History, Machine, Run, State
 from tests.rollouts.replicated.model.replacements import Replacement
 from tests.rollouts.replicated.model.safety import TOO_RECENT, revocation_cutoff
@@ -65,7 +65,10 @@ class Review:
     def of_any_run(self) -> Iterator[Finding]:
         for machine in (self.before.machines[name] for name in self.names if not self.before.is_empty(name)):
             since = machine.not_ready_since
-            if machine.was_ready and since is not None and not is_broken(machine, self.at, self.history):
+            pool = self.before.pools[machine.pool]
+            surplus = not pool.control_plane and len(self.before.members(pool.name)) - len(self.names) >= pool.replicas
+            as_a_repair = machine.was_ready and (self.run.repair or not surplus)
+            if as_a_repair and since is not None and not is_broken(machine, self.at, self.history):
                 text = f"grant for {machine.name}, which has not been Ready for {self.at - since:.0f}s"
                 yield Finding(self.at, "not-broken", text, TOO_RECENT if since > self.cutoff else "")
             for other in self._others(self.before) if self.history.connected else ():
@@ -90,7 +93,7 @@ class Review:
             yield "repair-available", "it is available"
         if len(members) > 1:
             yield "repair-quorum", f"{_list(members)} are down"
-        if state.is_empty(name):
+        if self._is_empty(machine, state):
             return
         if (holders := [each for each in down if not state.is_empty(each.name)]) and name not in self.run.named:
             yield "repair-unnamed", f"{_list(holders)} is down too"
@@ -101,10 +104,16 @@ class Review:
         if first and not state.pools[machine.pool].control_plane:
             yield "repair-order", f"{_list(first)} goes first"
 
+    def _is_empty(self, machine: Machine, state: State) -> bool:
+        """Rule 4 of a replacement also covers the control plane: a successor that was never Ready holds no data."""
+        unused = machine.outdated and not machine.was_ready and is_successor(machine, self.replacements)
+        return state.is_empty(machine.name) or unused
+
     def _goes_first(self, machine: Machine, state: State) -> bool:
         if state.pools[machine.pool].control_plane:
             return is_broken(machine, self.cutoff, self.history)
-        return not machine.had_node and not machine.has_host and state.pools[machine.pool].can_create
+        removable = state.pools[machine.pool].can_create and not machine.passed_over
+        return not machine.had_node and not machine.has_host and removable
 
     def _unfilled(self, machine: Machine) -> list[Replacement]:
         """Return the replacements that this run began, and whose successor is not back."""

@@ -6,7 +6,7 @@ A replacement ends here at the earliest time that the model allows, so a gate th
 import math
 from dataclasses import dataclass, field
 
-from tests.rollouts.replicated.model.facts import ROUNDING, Departure, History, Pool, State
+from tests.rollouts.replicated.model.facts import ROUNDING, Action, Departure, History, Pool, State
 
 UNSEEN_STEP = "a clock step that nothing reveals shortens the soak time"
 
@@ -47,7 +47,10 @@ def replacements_of(history: History) -> list[Replacement]:
     found: list[Replacement] = []
     proven: set[str] = set()  # machines that have been available
     departures = [each for each in history.departures if not pool_of(each).exempt]
+    closings = [each for each in history.actions if each.closed]
     for state in history.states:
+        while closings and closings[0].at < state.at:
+            _close(closings.pop(0), found)
         while departures and _has_happened(departures[0], state):
             _open(departures.pop(0), found, proven)
         proven |= {name for name, machine in state.machines.items() if machine.available}
@@ -57,12 +60,17 @@ def replacements_of(history: History) -> list[Replacement]:
             if replacement.filled <= state.at < replacement.rebuilt and state.storage_healthy:
                 replacement.rebuilt = state.at
                 replacement.closed = min(replacement.closed, max(state.at, _soaked(replacement, history)))
-    for action in history.actions:
-        names = {name for record in action.closed for name in record}
-        for replacement in found:
-            if replacement.is_open(action.at) and names & {replacement.machine, *replacement.candidates}:
-                replacement.closed = action.at
+    for action in closings:
+        _close(action, found)
     return found
+
+
+def _close(action: Action, found: list[Replacement]) -> None:
+    """End the replacements that a person has closed. No later machine counts as their successor."""
+    names = {name for record in action.closed for name in record}
+    for each in found:
+        if each.is_open(action.at) and names & {each.machine, *each.candidates}:
+            each.closed, each.filled = action.at, min(each.filled, action.at)
 
 
 def pool_of(departure: Departure) -> Pool:

@@ -20,13 +20,14 @@ TWO_MINUTES = 120
 HOOK_REPEATS = 2
 REVOKED_PERMIT, AFTER_UPDATE = 40, 90
 """The documented seconds for which a revoked permit, and a machine after its in-place update, count as unavailable."""
+SAYS_IT_IS_STUCK = re.compile(r"\[deadlock\]|the run keeps waiting, and grants no permit; next: ")
 NAMES_A_WAY_OUT = re.compile(r"\[(cycle|manual-delete|delete-machine|scale-down)\]")
 
 
 def judge_way_out(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     for run in history.runs:
         yield from _silent_deadlock(run, history)
-        if run.action and run.outcome == "refused" and "[last-run]" in run.message:
+        if run.action and run.outcome == "refused" and "[last-run]" in run.message and not _was_queued(run, history):
             yield Finding(run.ended, "command-fails", f"`{run.action.command}`: {run.message}")
     for action in history.actions:
         if action.error:
@@ -40,6 +41,11 @@ def judge_way_out(history: History, replacements: list[Replacement]) -> Iterator
                 yield Finding(departure.at, "command-does-more", f"`{departure.action.command}` removes {name}")
 
 
+def _was_queued(run: Run, history: History) -> bool:
+    """Return whether the run was submitted before an earlier one failed, so that nobody could acknowledge that."""
+    return any(each.outcome == "failed" and run.action.at < each.ended <= run.started for each in history.runs)
+
+
 def names(text: str, machine: str) -> bool:
     return re.search(rf"(?<![\w-]){re.escape(machine)}(?![\w-])", text) is not None
 
@@ -48,7 +54,7 @@ def _silent_deadlock(run: Run, history: History) -> Iterator[Finding]:
     for state, idle in _idle_times(run, history):
         due = idle.start + _timers(state, history) + TWO_MINUTES
         since = max([run.started, *(each.at for each in history.departures if each.at <= idle.start)])
-        paged = (each for each in history.notices if each.urgent and "[deadlock]" in each.text)
+        paged = (each for each in history.notices if each.urgent and SAYS_IT_IS_STUCK.search(each.text))
         logged = (each for each in history.log if NAMES_A_WAY_OUT.search(each.text))
         if due < idle.end and not any(since <= each.at <= due for each in (*paged, *logged)):
             yield Finding(due, "silent-deadlock", f"{run.name} has had nothing to wait for since {idle.start:.0f}s")
@@ -105,7 +111,18 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
         failed = any(last.get(machine) is False for machine in action.dropped_hooks)
         unchecked = "" if state.check_passes or action.dropped_hooks else "a failing check keeps a replacement open"
         excuse = "a hook cannot succeed" if failed else unchecked
+        closed = {name for record in action.closed for name in record}
+        successors = closed.union(*(each.candidates for each in replacements if each.machine in closed))
+        if any(_is_passed_over(name, state) for name in successors):
+            excuse = excuse or "a failed successor must go first, but Cluster API asks for an older machine"
         yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
+
+
+def _is_passed_over(name: str, state: State) -> bool:
+    """Return whether this worker is down, and so is one of another MachineSet, which may go only after it."""
+    if (successor := state.machines.get(name)) is None or not successor.passed_over:
+        return False
+    return any(not each.available and each.owner != successor.owner for each in state.members(successor.pool))
 
 
 def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacement]) -> str:
