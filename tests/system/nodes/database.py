@@ -10,6 +10,7 @@ from string import Template
 import yaml
 
 from ci.cluster import render
+from ci.cluster.kind.cluster import STEP_IMAGE
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.settings import pins
 from tests.system.nodes.client import Gauge, Repeated, Server, Writer
@@ -19,6 +20,7 @@ from tests.system.nodes.sql import Rows
 
 PORT = 30432
 """The primary's port on every node."""
+STORAGE = "storage: [{kind: cloudnativepg, disks: wiped, grace: 30s}]"
 
 
 def manifest(name: str, **values: object) -> str:
@@ -38,12 +40,12 @@ def operator() -> str:
 
 
 @contextmanager
-def running(lab: Lab) -> Iterator[None]:
+def running(lab: Lab, instances: int = 3) -> Iterator[None]:
     """Start DNS, the operator and the database, unless they run. New workers get a volume until the block ends."""
     cluster = replace(lab.workload, namespace="")
     cluster("apply", "-f", "-", stdin=manifest("dns.yaml", image=upgradable.COREDNS))
     cluster("apply", "--server-side", "-f", "-", stdin=operator())
-    database = manifest("database.yaml", image=upgradable.POSTGRES, port=PORT)
+    database = manifest("database.yaml", image=upgradable.POSTGRES, port=PORT, instances=instances)
     wait_for("the operator accepts the database", lambda: cluster("apply", "-f", "-", stdin=database))
     with closing(Server(lab.api_address, lab.api_tls())) as api, Provisioner(api):
         wait_for("the database is healthy", lambda: is_healthy(lab))
@@ -57,8 +59,34 @@ def remove(lab: Lab) -> None:
 
 
 def is_healthy(lab: Lab) -> bool:
-    status = lab.workload.get("clusters.postgresql.cnpg.io/db").get("status", {})
-    return (status.get("phase"), status.get("readyInstances")) == ("Cluster in healthy state", 3)
+    cluster = lab.workload.get("clusters.postgresql.cnpg.io/db")
+    status, instances = cluster.get("status", {}), cluster["spec"]["instances"]
+    return (status.get("phase"), status.get("readyInstances")) == ("Cluster in healthy state", instances)
+
+
+def instance(lab: Lab, role: str) -> tuple[str, str]:
+    """Return the name and the Node of the only `primary` or `replica`."""
+    (pod,) = lab.workload.get("pods", "-l", f"cnpg.io/instanceRole={role}")
+    return pod["metadata"]["name"], pod["spec"]["nodeName"]
+
+
+def destroy(lab: Lab, name: str) -> None:
+    """Do what `kubectl cnpg destroy` does, for an instance whose Node cannot confirm the end of its pod."""
+    lab.workload("delete", "persistentvolumeclaim", name, "--wait=false")
+    lab.workload("delete", "pod", name, "--force", "--ignore-not-found")
+
+
+def guard(lab: Lab, *lines: str) -> None:
+    """Set the gate up as a new user would, with one `storage` line and these others in rollout.yaml."""
+    for command in (
+        "rm rollout.yaml",
+        f"capi-rollout init --namespace {lab.name} --image {STEP_IMAGE} --install-crd",
+        *(f"echo '{line}' >> rollout.yaml" for line in (STORAGE, *lines)),
+        "capi-rollout connect --yes",
+        "capi-rollout export",
+        "kubectl apply -k overlay/install",
+    ):
+        assert lab.shell(command).wait() == 0
 
 
 class Provisioner(Repeated):

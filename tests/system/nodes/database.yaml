@@ -1,4 +1,4 @@
-# Three instances on the workers' own disks. A commit needs the primary and one replica.
+# Instances on the workers' own disks. A commit needs the primary and one replica.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: {name: local}
@@ -9,7 +9,7 @@ apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
 metadata: {name: db, namespace: default}
 spec:
-  instances: 3
+  instances: ${instances}
   imageName: ${image}
   storage: {size: 1Gi, storageClass: local}
   postgresql:

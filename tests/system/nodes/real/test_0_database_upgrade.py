@@ -5,7 +5,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from ci.cluster.kind.cluster import STEP_IMAGE
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
 from ci.cluster.settings import pins
@@ -15,7 +14,6 @@ from tests.system.nodes.observation import observed
 
 pytestmark = pytest.mark.nodes
 OLD, NEW = pins()["K8S_PREVIOUS_VERSION"], pins()["K8S_VERSION"]
-STORAGE = "storage: [{kind: cloudnativepg, disks: wiped, grace: 30s}]"
 STUCK = 120
 """Seconds for which a drain must stay blocked to count as stuck: several times what a replacement takes."""
 
@@ -52,15 +50,7 @@ def test_without_the_gate_the_upgrade_loses_an_instance_and_gets_stuck(lab: Lab)
 
 
 def test_with_one_storage_line_the_upgrade_finishes_and_loses_no_committed_row(lab: Lab) -> None:
-    for command in (
-        "rm rollout.yaml",
-        f"capi-rollout init --namespace {lab.name} --image {STEP_IMAGE} --install-crd",
-        f"echo '{STORAGE}' >> rollout.yaml",
-        "capi-rollout connect --yes",
-        "capi-rollout export",
-        "kubectl apply -k overlay/install",
-    ):
-        assert lab.shell(command).wait() == 0
+    database.guard(lab)
     before = lab.machines()
     with observed(lab) as figures, database.written_to(lab) as rows:
         lab.upgrade(upgradable.CURRENT, NEW)
