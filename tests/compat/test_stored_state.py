@@ -318,7 +318,7 @@ def test_storage_parameter_keeps_its_entries() -> None:
 )
 def test_storage_receipt_still_identifies_the_copies_on_its_machine(kind: str, copies: str) -> None:
     call, prepared = storage_calls()[kind], stored("receipts", WITH_EXPIRY)[kind]
-    given = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "prepared": prepared, **call.values}
+    given = {**call.values, "namespace": "default", "cluster": "homelab", "machine": "w-1", "prepared": prepared}
     receipt = read_receipt(call.entry, given)
     assert values(receipt, "node_uid boot_id") == ("uid", "boot")
     assert copies in system_of(call.entry).describe(receipt.record)
