@@ -97,14 +97,15 @@ def _ideas(poll: Poll, base: Attempt, down: list[Machine], named: Sequence[str])
     surplus = _surplus(poll, pool) - base.scales_by
     empty = tuple(m for m in down if is_empty(poll, m))
     with_data = sorted((m for m in down if m not in empty), key=lambda m: (m.name not in named, not m.goes_first))
-    lost = [(m,) for m in with_data[:MOST_OFFERS] if m.kubelet_silent or _lacking_a_host(poll, pool)]
+    hostless = _lacking_a_host(poll, pool)
+    lost = [(m,) for m in with_data[:MOST_OFFERS] if m.kubelet_silent or hostless]
     may_shrink = not base.scales_by and _may_shrink(poll, pool)
     smaller = [replace(base, targets=group, scales_by=-1) for group in (empty, *lost) if group and may_shrink]
     if surplus > 0:  # a scale-down gives up a host, so the operator must choose which
         chosen = tuple(m for m in with_data if m.name in named) or tuple(m for m in with_data if m.goes_first)
         groups = [empty, chosen, *((m,) for m in with_data[:MOST_OFFERS] if (m,) != chosen)]
         yield [replace(base, targets=group) for group in groups if group]
-        yield smaller if _lacking_a_host(poll, pool) else []
+        yield smaller if hostless else []
         return
     replaceable = tuple(m for m in with_data if m.outdated or base.outdates or pool.scope is Scope.CONTROL_PLANE)
     groups = [tuple(m for m in empty if m.outdated), tuple(m for m in replaceable if m.name in named) or replaceable]

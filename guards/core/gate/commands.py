@@ -56,6 +56,11 @@ def describe_machines(poll: Poll, *machines: Machine) -> str:
     return kubectl(poll, f"describe machine {' '.join(machine.name for machine in machines)}")
 
 
+def repairing(poll: Poll, machine: Machine) -> Remedy:
+    """Return the remedy that keeps a failed machine and its data."""
+    return inspection(f"repair {machine.name}", describe_machines(poll, machine))
+
+
 def override(poll: Poll, machine: Machine) -> str:
     """Return the `gate open` command that allows one machine's removal, bypassing whatever blocks it."""
     return cli(poll, "gate open", f"--machine {machine.name} --reason REASON")

@@ -19,7 +19,6 @@ from guards.core.poll import Poll, is_available, may_be_starting
 from guards.core.verdict import Finding
 from guards.core.wording import are, names
 from guards.parameters import Scope
-from guards.shared.remedies import inspection
 
 
 def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -42,7 +41,7 @@ def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
     """Keep an ordinary run from removing a machine that a repair run would remove only by name."""
     suspects = poll.memory.last_copies
     for machine in (m for m in could_go(poll, pool, removal) if m.uid in suspects and not is_available(m)):
-        repair = inspection(f"repair {machine.name}", commands.describe_machines(poll, machine))
+        repair = commands.repairing(poll, machine)
         yield Finding("repair", _last_copy(machine), remedies=(repair, commands.see_explain(poll)))
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from guards.core.gate.machines.accounting import members
+from guards.core.gate.machines.accounting import in_excess
 from guards.core.gate.machines.emptiness import never_booted
 from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.removals import Removal, is_empty
@@ -93,12 +93,7 @@ def in_flight(poll: Poll) -> list[Machine]:
     }
 
     # A MachineSet deletes a Machine only some time after its replicas were lowered.
-    doomed = {
-        m.uid
-        for pool in snapshot.pools
-        for each in pool.sets
-        for m in by_priority(snapshot, pool, living(members(snapshot, pool, each)))[: -each.replicas or None]
-    }
+    doomed = {m.uid for p in snapshot.pools for each in p.sets for m in in_excess(snapshot, p, each, each.replicas)}
 
     def is_awaited(machine: Machine) -> bool:
         if is_departing(machine) or machine.updating or machine.uid in doomed:
