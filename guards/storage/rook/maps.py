@@ -41,6 +41,11 @@ class OsdMap:
     def having(self, uuids: Collection[str]) -> list[Osd]:
         return [each for each in self.osds if each.uuid in uuids]
 
+    def next_numbers(self, count: int) -> list[int]:
+        """Return the numbers that Ceph gives to so many new OSDs: the lowest free ones."""
+        taken = {each.number for each in self.osds}
+        return [number for number in range(len(taken) + count) if number not in taken][:count]
+
 
 @dataclass(frozen=True, slots=True)
 class Group:

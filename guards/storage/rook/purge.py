@@ -54,10 +54,11 @@ def _purge(toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
 def leftovers(
     call: Call, toolbox: Toolbox, current: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
 ) -> Iterator[Action]:
-    """Yield what removes the CRUSH hosts and Deployments of purged OSDs.
+    """Yield what removes the CRUSH hosts, Deployments and keys of purged OSDs.
 
-    The Deployments go last, because deleting one makes Rook's operator prepare the empty disks. Rook clears its own
-    `noout` only from a host that has a Deployment.
+    The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks. Rook clears its own
+    `noout` only from a host that has a Deployment. A purged OSD's pod creates its key anew whenever it restarts, and
+    Ceph then refuses the new OSD that would get the same number.
     """
     in_use = {each.host for each in deployments if each.uuid not in recorded.osds}
     for bucket in toolbox.read("osd", "tree")["nodes"]:
@@ -72,6 +73,16 @@ def leftovers(
         if each.uuid in recorded.osds:
             delete = partial(call.changer().delete, DEPLOYMENT, toolbox.namespace, each.name, each.uid, each.version)
             yield Action(f"delete Deployment {toolbox.namespace}/{each.name}", delete)
+    keys = {each["entity"] for each in toolbox.read("auth", "ls")["auth_dump"]}
+    for number in current.next_numbers(len(recorded.osds)):
+        if f"osd.{number}" in keys:
+            yield Action(f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number))
+
+
+def _remove_key(toolbox: Toolbox, recorded: Recorded, number: int) -> None:
+    """Read the map again, because a new OSD may have got the number, and with it this key, since the first reading."""
+    if all(each.number != number for each in map_of(toolbox, recorded.fsid).osds):
+        toolbox.run("auth", "rm", f"osd.{number}")
 
 
 def _change(toolbox: Toolbox, *words: str) -> None:

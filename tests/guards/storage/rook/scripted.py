@@ -47,6 +47,7 @@ class Scripted:
             "pg dump osds": {"osd_stats": [{"osd": 1, "seq": 11}, {"osd": 2, "seq": 12}]},
             "pg ls": {"pg_ready": True, "pg_stats": [self.group]},
             "crash ls-new": [],
+            "auth ls": {"auth_dump": [{"entity": "osd.1"}, {"entity": "osd.2"}]},
             "osd tree": {"nodes": [{"name": name, "type": "host", "children": []} for name in ("a-lab", "spare")]},
             "config-key dump capi-rollout/noout/": {},
             "health detail": {"checks": {}},

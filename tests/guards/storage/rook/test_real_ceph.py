@@ -66,6 +66,11 @@ def test_nothing_is_purged_without_a_manager_nor_when_it_returns(tmp_path: Path)
 
         lab.purge("a", "a", prepared)
         assert_nothing_is_left(lab, "a", numbers)
+
+        lab.ceph(f"auth get-or-create osd.{numbers[0]}")  # as Rook's pod does if it restarts just after the purge
+        with pytest.raises(RuntimeError, match="key does not match"):
+            lab.provision("a")
+        lab.purge("a", "a", prepared)
         lab.provision("a")
         assert lab.after("a", "a", prepared).ok
 

@@ -161,6 +161,20 @@ def test_host_goes_before_the_deployment_whose_deletion_prompts_the_operator(cep
     assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["osd crush rm a-lab", DELETE]
 
 
+def test_only_a_key_that_would_block_the_new_osd_is_removed_and_after_the_pod_that_creates_it(ceph: Scripted) -> None:
+    del ceph.osds[0]
+    ceph.answers["auth ls"]["auth_dump"] += [{"entity": "osd.0"}, {"entity": "osd.3"}, {"entity": "mds.0"}]
+    assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["osd crush rm a-lab", DELETE, "auth rm osd.0"]
+
+
+def test_key_stays_if_a_new_osd_has_got_its_number_meanwhile(ceph: Scripted) -> None:
+    reused = ceph.osds.pop(0) | {"uuid": "new"}
+    ceph.answers["auth ls"]["auth_dump"] += [{"entity": "osd.0"}]
+    actions = steps.discard(ceph.call(), RECORD)
+    ceph.osds.append(reused)
+    assert ceph.applied(actions) == ["osd crush rm a-lab", DELETE]
+
+
 def test_vanished_host_with_an_unrecorded_osd_only_loses_its_noout(ceph: Scripted) -> None:
     del ceph.osds[0]
     ceph.answers["osd tree"]["nodes"][0]["children"] = [9]
