@@ -102,7 +102,8 @@ def _listing(successor: Successor) -> Iterator[Remedy]:
 
 
 def _preparation(successor: Successor) -> str:
-    return successor.kubectl("logs -l app=rook-ceph-osd-prepare --prefix --tail=50")
+    """The reason for skipping a disk can be anywhere in a long log."""
+    return successor.kubectl("logs -l app=rook-ceph-osd-prepare --prefix --tail=-1 | grep -e skipping -e fail")
 
 
 def _restart(successor: Successor) -> Remedy:

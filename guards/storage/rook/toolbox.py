@@ -55,7 +55,7 @@ class Toolbox:
         )
         what, look = f"`ceph {' '.join(words)}` in {self.namespace}", f"Next: run {self.by_hand('health detail')}"
         if done.code in _LATE:
-            raise Refused(f"{what} did not finish in time: a monitor, manager or OSD does not answer. {look}")
+            raise Refused(f"{what} did not finish in time: the toolbox is slow, or a daemon does not answer. {look}")
         if done.code and not partial:
             raise Refused(f"{what} ended with {done.code}: {printable(done.errors.strip(), 300)}. {look}")
         return done.output
