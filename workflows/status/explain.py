@@ -88,6 +88,8 @@ def _headline(worst: Insight) -> str:
     text = printable(clauses(worst.headline or worst.what)[0], 1_000)
     while len(text) > HEADLINE and (end := max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))) > 0:
         text = text[:end]
+        if text.count("(") > text.count(")"):
+            text = text[: text.rindex("(")].rstrip()
     return printable(text, HEADLINE)
 
 
