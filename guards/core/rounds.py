@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
+from guards.shared.remedies import Remedy
 from guards.shared.stages import Stage
 
 LONGEST_HOLD = timedelta(minutes=10)
@@ -78,6 +79,8 @@ class HookRun:
     machine: str = ""
     successor: str = ""
     """This and `machine` are the values that the hooks were called with."""
+    remedies: tuple[Remedy, ...] = ()
+    """What the hook that failed advises. Only a storage step does."""
 
 
 @dataclass(frozen=True, slots=True)

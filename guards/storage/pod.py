@@ -4,7 +4,7 @@ import base64
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,6 +20,8 @@ from guards.kube.api.clock import ServerClock, steady
 from guards.output.journal import OUTPUTS, TERMINATION_LOG
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import ENTRY, SKIP, VALUES, Phase
+from guards.shared.refusal import OUTPUT, Refusal, encode_refusal
+from guards.shared.remedies import Remedy
 from guards.shared.storage import ACCESS, TRIAL, Entry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
@@ -65,6 +67,8 @@ class Pod:
             apart = verb.startswith(TRIAL)  # the row of a trial has a field for the command
             self._fail(refusal.cause if apart else str(refusal))
             self._output(refusal.command if apart else "")
+            if refusal.remedies:
+                self._output(encode_refusal(Refusal(refusal.cause, tuple(map(_located, refusal.remedies)))), OUTPUT)
             if values.get(SKIP):
                 _say(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
             return Exit.REFUSED
@@ -112,15 +116,23 @@ class Pod:
             persist(call, self.monotonic, verify, end)
             return "" if only_access else Sequence(phase, call, system_of(entry), profile, self.monotonic).run(end)
 
-    def _output(self, result: str) -> None:
+    def _output(self, result: str, name: str = "result") -> None:
         if result:
             self.outputs.mkdir(parents=True, exist_ok=True)
-            (self.outputs / "result").write_text(result)
+            (self.outputs / name).write_text(result)
 
     def _fail(self, text: str) -> None:
         _say(text)
         with suppress(OSError):  # the exit code still reports the failure
             self.termination_log.write_text(printable(text, LONGEST_MESSAGE))
+
+
+def _located(remedy: Remedy) -> Remedy:
+    """The run shows the remedy beside its own, whose commands are for the management cluster."""
+    if remedy.first:
+        first, *others = remedy.first
+        return replace(remedy, first=(replace(first, text=f"in the workload cluster, {first.text}"), *others))
+    return replace(remedy, text=f"in the workload cluster, {remedy.text}")
 
 
 def _say(text: str) -> None:

@@ -52,7 +52,7 @@ class Sequence:
             try:
                 self._persist(lambda: self._apply(self.system.prepare, receipt.record), end)
             except Refused as refusal:
-                raise self._released(refusal, receipt.record) from refusal
+                raise self._released(refusal, receipt.record) from None
         return result
 
     def _record(self) -> Receipt:
@@ -80,7 +80,7 @@ class Sequence:
             if values["successor"]:
                 self._persist(partial(self._require_capacity, receipt.record), end)
         except Refused as refusal:
-            raise self._released(refusal, receipt.record) from refusal
+            raise self._released(refusal, receipt.record) from None
         self._release(receipt.record, max(end, self.monotonic() + LAST_RELEASE))
 
     def _discard(self, receipt: Receipt, first_seen: dict[NodeState | None, datetime]) -> None:
@@ -115,7 +115,7 @@ class Sequence:
             self._release(record, self.monotonic() + LAST_RELEASE)
         except Refused as failure:
             return Refused(f"{refusal}; undoing the preparation failed too: {failure}")
-        return Refused(str(refusal))
+        return refusal
 
     def _apply(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:
         """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
@@ -153,14 +153,14 @@ def persist(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T]
         try:
             return attempt()
         except Refused as refusal:
-            why, final, denials = str(refusal), refusal.final, 0
+            why, denials = refusal, 0
         except Forbidden as error:
             connect = cli_hint("connect", call.values["cluster"], call.values["namespace"])
-            why, final, denials = f"{error}; next: {connect}", denials + 1 >= DENIALS, denials + 1
+            why, denials = Refused(f"{error}; next: {connect}", final=denials + 1 >= DENIALS), denials + 1
         except KubeError as error:
-            why, final, denials = str(error), False, 0
-        if final or monotonic() + PAUSE > end:
-            raise Refused(why, final=True)
-        if why != said:
-            call.say(f"waiting: {(said := why)}")
+            why, denials = Refused(str(error)), 0
+        if why.final or monotonic() + PAUSE > end:
+            raise why
+        if str(why) != said:
+            call.say(f"waiting: {(said := str(why))}")
         call.sleep(PAUSE)

@@ -25,8 +25,8 @@ class Refused(Exception):
     """
 
     def __init__(self, text: str, *, final: bool = False, command: str = "", remedies: Iterable[Remedy] = ()) -> None:
-        super().__init__(sentences.advised(text, [safe("", command)] if command else remedies))
-        self.cause, self.final, self.command = text, final, command
+        self.cause, self.final, self.command, self.remedies = text, final, command, tuple(remedies)
+        super().__init__(sentences.advised(text, [safe("", command)] if command else self.remedies))
 
 
 @dataclass(frozen=True, slots=True)

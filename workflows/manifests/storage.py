@@ -1,6 +1,7 @@
 """The pod of a storage step."""
 
 from guards.exits import Exit
+from guards.shared import refusal
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import Phase
 from guards.shared.storage import ACCESS, TRIAL
@@ -56,7 +57,9 @@ def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manif
     if verifies:
         found["initContainers"] = [{"name": ACCESS, **container(ACCESS, "reader", "changer")}]
     if phase is Phase.BEFORE_MACHINE:
-        found["outputs"] = _result()
+        found["outputs"] = _output("result")
+    if phase is Phase.AFTER_MACHINE:
+        found["outputs"] = _output(refusal.OUTPUT)
     return found
 
 
@@ -64,11 +67,12 @@ def trial(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest
     """Return the template of a storage step's trial, which never has the kubeconfig that may change anything."""
     found = template(site, phase, hook.model_copy(update={"changes": False, "later_changes": False}), encoded)
     found["container"]["command"].insert(-1, TRIAL)
-    return found | {"outputs": _result(), "serviceAccountName": hook.account, "automountServiceAccountToken": True}
+    account = {"serviceAccountName": hook.account, "automountServiceAccountToken": True}
+    return found | {"outputs": _output("result")} | account
 
 
-def _result() -> Manifest:
-    return {"parameters": [{"name": "result", "valueFrom": {"path": f"{OUTPUTS}/result", "default": ""}}]}
+def _output(name: str) -> Manifest:
+    return {"parameters": [{"name": name, "valueFrom": {"path": f"{OUTPUTS}/{name}", "default": ""}}]}
 
 
 def _own_key(secret: str) -> Manifest:

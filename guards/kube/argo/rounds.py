@@ -10,6 +10,8 @@ from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
 from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, values_in_call
+from guards.shared.refusal import OUTPUT, Refusal, parse_refusal
+from guards.shared.remedies import Remedy
 from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
 
 FULL = 900_000
@@ -94,34 +96,37 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
             continue
         names = names_in_call(call)
         results = {name: output(node, name) for name in names}
+        failure, remedies = _failure(nodes, node_id, phase)
         yield HookRun(
             round=_number(input_of(nodes.get(text(node, "boundaryID"), {}), NUMBER)),
             phase=phase,
             names=names,
-            failure=_failure(nodes, node_id, phase),
+            failure=failure,
+            remedies=remedies,
             results={name: value for name, value in results.items() if len(value.encode()) <= LONGEST_RESULT},
             machine=values.get("machine", ""),
             successor=values.get("successor", ""),
         )
 
 
-def _failure(nodes: Object, node_id: str, phase: Phase) -> str:
-    """Describe the hook that failed in this hook phase. Empty if all succeeded.
+def _failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, tuple[Remedy, ...]]:
+    """Describe the hook that failed in this hook phase, and return its remedies. Both are empty if all succeeded.
 
     The `afterRollout` hooks continue after a failure, so the Argo node that contains them can succeed although a hook
     failed.
     """
     node = nodes[node_id]
     if text(node, "phase") not in _BAD and phase is not Phase.AFTER_ROLLOUT:
-        return ""
+        return "", ()
     inside = [each for each in nodes.values() if text(each, "name").startswith(f"{text(node, 'name')}[")]
     steps = (each for each in inside if text(each, "boundaryID") == node_id and text(each, "type") != "StepGroup")
     failed = (each for each in steps if text(each, "phase") in _BAD and not text(each, "name").endswith(")"))
     if (hook := next(failed, None)) is None:
-        return f"{phase} hooks failed ({text(node, 'message')})" if text(node, "phase") in _BAD else ""
+        return f"{phase} hooks failed ({text(node, 'message')})" if text(node, "phase") in _BAD else "", ()
     pods = (each for each in inside if text(each, "name").startswith(text(hook, "name")) and each["type"] == "Pod")
     last = max(pods, key=lambda each: text(each, "startedAt"), default=hook)
-    return f"{phase} hook {text(hook, 'name').rpartition('.')[2]} failed ({text(last, 'message') or 'no message'})"
+    said = parse_refusal(output(last, OUTPUT)) or Refusal(text(last, "message") or "no message", ())
+    return f"{phase} hook {text(hook, 'name').rpartition('.')[2]} failed ({said.cause})", said.remedies
 
 
 def _of_template(nodes: Object, name: str) -> list[Object]:

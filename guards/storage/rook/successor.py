@@ -50,7 +50,9 @@ def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: 
     skipped = f"see whether Rook skips a disk because it is not wiped completely ({WIPING}), or is filtered out"
     if purged and successor.discarded:
         cause = "Rook has found a purged OSD again, so its disk was not wiped completely"
-        find = Step(f"{cause}. Look up its ROOK_BLOCK_PATH", successor.kubectl(f"describe deployment {names}"))
+        # `explain` repeats this until the next run, when the name may belong to a new OSD.
+        still = f"only if its ROOK_OSD_UUID still begins with {' or '.join(each.uuid[:8] for each in purged)}"
+        find = Step(f"{cause}. Take its ROOK_BLOCK_PATH, {still}", successor.kubectl(f"describe deployment {names}"))
         yield safe(f"wipe only that disk ({WIPING}), and delete its Deployment", delete, find)
     elif purged:
         yield safe("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)

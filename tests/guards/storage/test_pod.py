@@ -10,10 +10,14 @@ import pytest
 
 from guards.exits import Exit
 from guards.shared.hooks import ENTRY, SKIP, Phase
+from guards.shared.refusal import Refusal, parse_refusal
+from guards.shared.remedies import Step as Instruction
+from guards.shared.remedies import safe
 from guards.shared.storage import ACCESS, encode_storage
 from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
 from guards.storage import pod, trial
 from guards.storage.profile import Profile, Step
+from guards.storage.steps import Refused
 from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import KEY, TOKEN, Source
@@ -103,6 +107,17 @@ def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(worklo
     code, message = workload.run("afterMachine", **{SKIP: "kubectl patch it"})
     assert (code, "the record of what rook kept on w-1 is missing" in message) == (3, True)
     assert capsys.readouterr().out.endswith("skip the afterMachine hooks of w-1: kubectl patch it\n")
+
+
+def test_remedies_of_a_refusal_reach_the_run_as_data_and_name_their_cluster(workload):
+    def record(_call):
+        raise Refused("no disk", final=True, remedies=[safe("look", "ls"), safe("b", "", Instruction("a"))])
+
+    workload.system.record = record
+    assert workload.run("beforeMachine")[1].startswith("no disk; next: look: ls")
+    where = "in the workload cluster,"
+    remedies = safe(f"{where} look", "ls"), safe("b", "", Instruction(f"{where} a"))
+    assert parse_refusal((workload.folder / "outputs/refusal").read_text()) == Refusal("no disk", remedies)
 
 
 def test_call_without_an_entry_names_the_fix(workload):

@@ -8,6 +8,8 @@ import json
 
 import pytest
 
+from guards.shared.refusal import Refusal, encode_refusal
+from guards.shared.remedies import safe
 from guards.simulator import lifecycle
 from tests.support.hooks import argo
 from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
@@ -194,3 +196,21 @@ def test_run_fails_before_any_permit_if_hooks_are_configured_for_a_misspelled_po
     run = lab.run()
     run.refused("hook")
     assert ("MachineDeployment ww" in run.sentence, lab.grants) == (True, [])
+
+
+def test_run_that_a_storage_step_fails_offers_its_remedies_first_and_still_the_new_run(monkeypatch):
+    fix, usual = safe("restart the operator", "kubectl restart"), HookedRun._end
+
+    def end(self, node, ok, **fields):
+        refusal = {"outputs": argo.inputs(refusal=encode_refusal(Refusal("no disk", (fix,))))}
+        usual(self, node, ok, **fields | ({} if ok or node["type"] != "Pod" else refusal))
+
+    monkeypatch.setattr(HookedRun, "_end", end)
+    lab = Hooked()
+    lab.change("w", version="v1.33.0")
+    lab.advance(3)
+    lab.fail(AFTER)
+    run = lab.run()
+    assert "failed (no disk)" in run.sentence
+    assert run.sentence.index("next: restart the operator: kubectl restart") < run.sentence.index("then start a run")
+    assert len(lab.records) == 1

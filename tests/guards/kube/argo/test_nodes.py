@@ -13,6 +13,7 @@ from guards.kube.argo.rounds import FULL, display_of, hook_runs, pools_shown, sh
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.replacements import parse_records, record_fields
 from guards.shared.hooks import encode_call
+from guards.shared.remedies import safe
 from tests.support.gate.builders import succeeded
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import BEFORE, END
@@ -95,6 +96,19 @@ def test_no_hook_result_is_read_from_an_argo_node_that_is_pending_running_or_ski
 def test_hook_failure_message_names_the_hook_and_quotes_its_last_attempt(phase, ended):
     (run,) = hook_runs(phase_nodes(phase.template, ended) | failed_hook())
     assert run.failure == f"{phase} hook b failed (try 1)"
+
+
+@pytest.mark.parametrize(
+    ("value", "cause", "remedies"),
+    [
+        ('{"cause": "no disk", "remedies": [{"text": "look", "command": "ls", "loss": "nothing"}]}', "no disk", 1),
+        ("a user's own output", "try 1", 0),
+    ],
+)
+def test_failed_storage_step_passes_its_cause_and_remedies_on_as_data(value, cause, remedies):
+    nodes = {key: each | {"outputs": inputs(refusal=value)} for key, each in failed_hook().items()}
+    (run,) = hook_runs(phase_nodes("before-machine", "Failed") | nodes)
+    assert (run.failure, run.remedies) == (f"beforeMachine hook b failed ({cause})", (safe("look", "ls"),) * remedies)
 
 
 def test_message_from_argo_is_reported_if_hooks_fail_before_any_pod_is_created():

@@ -83,6 +83,11 @@ def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph
     assert counted(ceph).causes[0].command.split()[3] == verb
 
 
+def test_advice_to_wipe_names_the_uuid_because_a_new_osd_can_get_the_same_deployment_name(ceph: Scripted) -> None:
+    purged(ceph).objects["Deployment"].append(osd_deployment(0, "uuid-0", "d.lab"))
+    assert counted(ceph).causes[0].first[0].text.endswith("ROOK_OSD_UUID still begins with uuid-0")
+
+
 @pytest.mark.parametrize(("disks", "successor"), [(Disks.KEPT, "new"), (Disks.WIPED, "old")], ids=["kept", "in place"])
 def test_device_path_of_a_deployment_that_may_be_left_over_is_never_to_be_wiped(ceph, disks, successor) -> None:
     """A person has purged the OSD of a dead disk, whose path now names its neighbour."""
