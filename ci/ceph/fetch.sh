@@ -3,7 +3,9 @@
 # No package is installed on this host, and no maintainer script runs.
 set -euo pipefail
 root=${XDG_CACHE_HOME:-$HOME/.cache}/capi-rollout/ceph
-[ ! -d "$root" ] || exit 0
+packages=(ceph-mon ceph-mgr ceph-osd ceph-mgr-modules-core python3-rados base-files bash dash coreutils grep sed ca-certificates libc-bin
+  util-linux udev) # the last two are for Rook, which looks for disks
+[ "$(cat "$root/.packages" 2> /dev/null)" != "${packages[*]}" ] || exit 0
 echo "install: unpacking Debian's Ceph into $root" >&2
 mkdir -p "$(dirname "$root")"
 work=$(mktemp -d "$root.XXXXXX")
@@ -18,8 +20,7 @@ apt=(apt-get -qq -o APT::Install-Recommends=false -o APT::Sandbox::User= -o Acqu
   -o Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false -o "Dir::State=$work" -o "Dir::State::status=$work/status"
   -o "Dir::Cache=$work" -o "Dir::Etc::SourceList=$work/sources.list" -o Dir::Etc::SourceParts=/dev/null)
 "${apt[@]}" update >&2
-"${apt[@]}" install --yes --download-only ceph-mon ceph-mgr ceph-osd ceph-mgr-modules-core python3-rados \
-  base-files bash dash coreutils grep sed ca-certificates libc-bin >&2
+"${apt[@]}" install --yes --download-only "${packages[@]}" >&2
 for package in "$work"/archives/*.deb; do
   dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink --exclude ./usr/share/doc --exclude ./usr/share/man -C "$new"
 done
@@ -27,9 +28,11 @@ done
 # What the maintainer scripts would have written.
 printf '%s\n' root:x:0:0::/:/bin/sh ceph:x:167:167::/:/bin/false > "$new/etc/passwd"
 printf '%s\n' root:x:0: ceph:x:167: > "$new/etc/group"
+rm -r "$new/var/run"; ln -s ../run "$new/var/run"
 cat "$new"/usr/share/ca-certificates/mozilla/*.crt > "$new/etc/ssl/certs/ca-certificates.crt" # for the telemetry module
 ldconfig -r "$new"
 # bcrypt cannot be loaded into the manager's subinterpreters, which fails 13 modules. None of them needs it here.
 rm -r "$new"/usr/lib/python3/dist-packages/bcrypt*
 touch "$new/usr/lib/python3/dist-packages/bcrypt.py"
-mv "$new" "$root"
+echo "${packages[*]}" > "$new/.packages"
+rm -rf "$root"; mv "$new" "$root"

@@ -2,7 +2,7 @@
 # Build the programs of the test cluster from the Go module proxy, once per pin; results live outside the repository.
 #
 #   ci/cluster/build.sh GROUP...      api: etcd k8s · argo · capi talos lab · events nats · argocd · flux · tools (kustomize, sops, age) · helm
-#                                     kind · previous database (for real nodes)
+#                                     kind · previous database rook (for real nodes)
 #   PRINT_BIN=1 ci/cluster/build.sh   only print the folder of the binaries
 #
 # Cold on two cores: etcd+k8s 4.5, argo 3.5, capi 2, talos 2.3, lab 1, events 2.4, tools 1.1, helm 1.5 minutes.
@@ -154,10 +154,22 @@ build_database() { # for scripts/test --nodes: CloudNativePG and CoreDNS
   mv "$bin/manager" "$bin/cnpg-manager"
   keep database; built database "$CNPG_VERSION $COREDNS_VERSION"
 }
+build_rook() { # for scripts/test --nodes; built like Flux
+  needs_build rook "$ROOK_VERSION $ROOK_APIS_VERSION" || return 0
+  local module=github.com/rook/rook source="$bin/.wrap/rook"
+  rm -rf "$source"; cp -r "$(moddir "$module@$ROOK_VERSION")" "$source"; chmod -R u+w "$source"; cd "$source"
+  cp -r "$(moddir "$module/pkg/apis@$ROOK_APIS_VERSION")" pkg/apis; chmod -R u+w pkg/apis
+  # That module is older than the release, and lacks three fields of the object gateway, which no test uses.
+  local fields='RgwConfig, RgwCommandFlags map[string]string `json:"-"`; OpsLogSidecar *struct{ Resources v1.ResourceRequirements } `json:"-"`'
+  sed -i "/^type GatewaySpec struct {/a $fields" pkg/apis/ceph.rook.io/v1/types.go
+  go build -trimpath -tags ceph_preview -gcflags 'all=-N -l -dwarf=false' -ldflags "-s -w -X $module/pkg/version.Version=$ROOK_VERSION" \
+    -o "$bin/rook" ./cmd/rook
+  built rook "$ROOK_VERSION $ROOK_APIS_VERSION"
+}
 
-[ $# -gt 0 ] || fail "name one or more groups: etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database"
+[ $# -gt 0 ] || fail "name one or more groups: etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database rook"
 for group in "$@"; do
-  declare -F "build_$group" > /dev/null || fail "unknown group $group (etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database)"
+  declare -F "build_$group" > /dev/null || fail "unknown group $group (etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database rook)"
   exec 9> "$bin/.lock-$group"; flock 9                      # two builds of the same thing would trample each other
   ("build_$group")
 done

@@ -67,7 +67,7 @@ def profile(entry: Entry) -> Profile:
             Grant("", ("pods/exec",), ("get", "create"), namespace, amounts_to_admin=_EXEC),
             *([Grant("apps", ("deployments",), ("delete",), namespace)] if wiped else []),
         ),
-        tested="tested on real Ceph, without Rook's operator",
+        tested="tested with Rook 1.16 on nodes in containers, without a CSI driver",
         manual="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
         f"`kubectl rook-ceph -n {namespace} rook purge-osd ID --force`.",
     )

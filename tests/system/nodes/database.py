@@ -5,26 +5,22 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from string import Template
 
 import yaml
 
 from ci.cluster import render
-from ci.cluster.kind.cluster import STEP_IMAGE
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.settings import pins
 from tests.system.nodes.client import Gauge, Repeated, Server, Writer
-from tests.system.nodes.lab import Lab, Object, holds, log, wait_for
+from tests.system.nodes.lab import Lab, Object, holds, log, manifest, wait_for
 from tests.system.nodes.observation import Figures
 from tests.system.nodes.sql import Rows
 
 PORT = 30432
 """The primary's port on every node."""
-STORAGE = "storage: [{kind: cloudnativepg, disks: wiped, grace: 30s}]"
-
-
-def manifest(name: str, **values: object) -> str:
-    return Template(Path(__file__).with_name(name).read_text()).substitute(values)
+WIPED = "{kind: cloudnativepg, disks: wiped, grace: 30s}"
+MOUNT = 'blkid "$1" || mkfs.ext4 -q "$1"; mount "$1" /var/lib/local-volume'
+"""The script that puts a worker's volume on the disk of its host."""
 
 
 def operator() -> str:
@@ -76,21 +72,8 @@ def destroy(lab: Lab, name: str) -> None:
     lab.workload("delete", "pod", name, "--force", "--ignore-not-found")
 
 
-def guard(lab: Lab, *lines: str) -> None:
-    """Set the gate up as a new user would, with one `storage` line and these others in rollout.yaml."""
-    for command in (
-        "rm rollout.yaml",
-        f"capi-rollout init --namespace {lab.name} --image {STEP_IMAGE} --install-crd",
-        *(f"echo '{line}' >> rollout.yaml" for line in (STORAGE, *lines)),
-        "capi-rollout connect --yes",
-        "capi-rollout export",
-        "kubectl apply -k overlay/install",
-    ):
-        assert lab.shell(command).wait() == 0
-
-
 class Provisioner(Repeated):
-    """Gives each worker one `local` PersistentVolume when its Node appears, as a static provisioner does."""
+    """Gives each hostname of a worker one `local` PersistentVolume when it appears, as a static provisioner does."""
 
     def __init__(self, api: Server) -> None:
         super().__init__(pause=3)
@@ -99,7 +82,7 @@ class Provisioner(Repeated):
     def step(self) -> None:
         known = {each["metadata"]["name"] for each in self._api.call("/api/v1/persistentvolumes")["items"]}
         for node in self._api.call("/api/v1/nodes")["items"]:
-            name = node["metadata"]["name"]
+            name = node["metadata"]["labels"]["kubernetes.io/hostname"]
             if "-workers-" in name and name not in known:
                 self._api.call("/api/v1/persistentvolumes", volume(name))
 

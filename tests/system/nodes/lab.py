@@ -15,10 +15,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from pathlib import Path
+from string import Template
 from typing import Any, TypeVar
 
 import yaml
 
+from ci.cluster.kind.cluster import STEP_IMAGE
 from ci.cluster.nodes import lab as nodes
 from ci.cluster.settings import KIND, ROOT, environment
 
@@ -36,6 +38,10 @@ def execute(*command: str, stdin: str | None = None) -> str:
     if done.returncode:
         raise CommandFailed(f"{shlex.join(command)}: {done.stderr}")
     return done.stdout
+
+
+def manifest(name: str, **values: object) -> str:
+    return Template(Path(__file__).with_name(name).read_text()).substitute(values)
 
 
 class CommandFailed(Exception):
@@ -105,6 +111,18 @@ class Lab:
         for each in ("argo-workflows", "capi-rollout"):
             execute("kubectl", f"--kubeconfig={self.management.kubeconfig}", "apply", "-k", str(overlay / each))
 
+    def guard(self, storage: str, *lines: str) -> None:
+        """Set the gate up as a new user would, with this one `storage` entry and these other lines in rollout.yaml."""
+        for command in (
+            "rm rollout.yaml",
+            f"capi-rollout init --namespace {self.name} --image {STEP_IMAGE} --install-crd",
+            *(f"echo '{line}' >> rollout.yaml" for line in (f"storage: [{storage}]", *lines)),
+            "capi-rollout connect --yes",
+            "capi-rollout export",
+            "kubectl apply -k overlay/install",
+        ):
+            assert self.shell(command).wait() == 0
+
     def shell(self, command: str) -> "Command":
         """Start a shell command, such as one that the CLI suggests, in the folder that holds rollout.yaml."""
         return Command(command, self)
@@ -161,10 +179,13 @@ class Lab:
         wait_for("six machines are available and up to date", settled)
 
     def addresses(self, pool: str) -> list[str]:
-        """Return the addresses of a pool's running containers, according to Docker at most 3 s ago."""
+        return sorted(self.containers(pool).values())
+
+    def containers(self, pool: str) -> dict[str, str]:
+        """Return the address of each running container of a pool by name, according to Docker at most 3 s ago."""
         members = _containers(time.monotonic() // 3)
         ours = (each for each in members if each["Name"].startswith(f"{self.name}-{pool}-"))
-        return sorted(each["IPv4Address"].partition("/")[0] for each in ours)
+        return {each["Name"]: each["IPv4Address"].partition("/")[0] for each in ours}
 
     @cached_property
     def _kubeconfig(self) -> Object:

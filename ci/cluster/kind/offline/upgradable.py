@@ -1,9 +1,10 @@
-"""Build the node images of an upgrade, for two Kubernetes minor versions. Both hold CloudNativePG and CoreDNS."""
+"""Build the node images of an upgrade, for two Kubernetes minor versions. Both hold the storage systems and CoreDNS."""
 
 import tarfile
 import tempfile
 from pathlib import Path
 
+from ci.ceph import cluster as ceph
 from ci.cluster.kind import docker
 from ci.cluster.kind.offline import images
 from ci.cluster.settings import BIN, pins
@@ -18,6 +19,9 @@ POSTGRES_MAJOR = 15
 POSTGRES = f"localhost/postgresql:{POSTGRES_MAJOR}"
 """CloudNativePG reads the version from the tag."""
 POSTGRES_USER = 26
+ROOK = f"localhost/rook:{pins()['ROOK_VERSION']}"
+"""Like Rook's own image, it also holds Ceph."""
+CEPH_USER = 167
 
 
 def provide() -> None:
@@ -32,7 +36,9 @@ def provide() -> None:
         images.archive(scratch, COREDNS, "coredns", "coredns")
         operator(scratch)
         postgres(scratch)
+        rook(scratch)
         folders = {"bin": BIN, "images": scratch, "fetched": images.FETCHED, "here": Path(__file__).parent}
+        folders |= {"ceph": ceph.ROOT}
         derive(CURRENT, images.NODE, folders, "add_programs")
         derive(PREVIOUS, CURRENT, folders, "downgrade")
 
@@ -53,6 +59,23 @@ def postgres(folder: Path) -> None:
     users = oci.layer_of_files({"etc/passwd": account.encode()}, folder / "users")
     config = {"Env": [f"{oci.PATH}:/usr/lib/postgresql/{POSTGRES_MAJOR}/bin"], "User": str(POSTGRES_USER)}
     oci.write(folder / "postgres.tar", POSTGRES, [oci.Layer.of(folder / "layer"), users], config)
+
+
+def rook(folder: Path) -> None:
+    """Write an image of links to Debian's Ceph in the node's /programs, with the folders that its daemons write to."""
+
+    def as_installed(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+        if entry.name.startswith(("var/lib/ceph", "var/log/ceph")):
+            entry.uid = entry.gid = CEPH_USER
+        return entry
+
+    with tarfile.open(folder / "layer", "w") as layer:
+        for path in ("bin", "lib", "lib64", "sbin", "usr"):
+            layer.addfile(images.link(path, f"ceph/{path}"))
+        for path in ("etc", "run", "tmp", "var"):
+            layer.add(ceph.ROOT / path, path, filter=as_installed)
+    config = {"Entrypoint": ["/usr/local/bin/rook"]}
+    oci.write(folder / "rook.tar", ROOK, [oci.Layer.of(folder / "layer")], config)
 
 
 def derive(name: str, base: str, folders: dict[str, Path], step: str) -> None:

@@ -1,13 +1,16 @@
 #!/usr/bin/env bash
-# Runs one of these steps in a container of a node image. The folders in /from are those of node.sh, and fetched: see fetch.sh.
+# Runs one of these steps in a container of a node image. The folders in /from are those of node.sh, fetched (see fetch.sh) and ceph.
 set -euo pipefail
 cd /from
 
 add_programs() {
-  mkdir /programs/{previous,postgres}
+  mkdir /programs/{previous,postgres,ceph}
   install bin/previous/kube-* /programs/previous/
   install bin/{cnpg-manager,coredns} /programs/
   tar --extract --file fetched/postgres.tar --directory /programs/postgres ./{bin,lib,usr} --wildcards './lib64*'
+  cp --archive ceph/{bin,lib,lib64,sbin,usr} /programs/ceph/
+  install -D bin/rook /programs/ceph/usr/local/bin/rook
+  ln -sf ../bin/true /programs/ceph/usr/sbin/dmsetup # Rook asks for its version, which fails if the kernel has no device mapper
   mkdir /var/lib/local-volume # /var is the node's own disk, and goes with it
   containerd > /dev/null 2>&1 &
   timeout 120 sh -c 'until ctr version; do sleep 0.5; done' > /dev/null 2>&1

@@ -50,7 +50,7 @@ def test_without_the_gate_the_upgrade_loses_an_instance_and_gets_stuck(lab: Lab)
 
 
 def test_with_one_storage_line_the_upgrade_finishes_and_loses_no_committed_row(lab: Lab) -> None:
-    database.guard(lab)
+    lab.guard(database.WIPED)
     before = lab.machines()
     with observed(lab) as figures, database.written_to(lab) as rows:
         lab.upgrade(upgradable.CURRENT, NEW)

@@ -78,7 +78,7 @@ def test_a_repair_run_removes_only_the_named_one_of_two_workers_that_are_off(sma
 
 def test_with_a_storage_line_a_named_worker_stays_until_the_database_is_healthy_without_it(small_database: Lab) -> None:
     lab = small_database
-    database.guard(lab, "parameters: {repairAfter: 1m}")
+    lab.guard(database.WIPED, "parameters: {repairAfter: 1m}")
     with outage_of(lab) as outage:
         lab.management("annotate", "machine", outage.replica, "cluster.x-k8s.io/delete-machine=true")
         named = f"{REPAIR} --machine {outage.replica}"

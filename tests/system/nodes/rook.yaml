@@ -1,0 +1,40 @@
+# Three monitors and an OSD on each worker. What differs from Rook's example saves time, except for the disks.
+apiVersion: ceph.rook.io/v1
+kind: CephCluster
+metadata: {name: rook-ceph, namespace: rook-ceph}
+spec:
+  cephVersion: {image: "${image}"}
+  dataDirHostPath: /var/lib/rook
+  mon: {count: 3}
+  mgr: {count: 1}
+  crashCollector: {disable: true}
+  monitoring: {metricsDisabled: true}
+  storage: {useAllNodes: true, devices: ${devices}}  # Rook takes a loop device only by name
+  disruptionManagement: {managePodBudgets: true}
+  healthCheck:
+    daemonHealth: {mon: {timeout: 2m}}  # Rook waits twice this long before it replaces a monitor whose Node is gone
+    livenessProbe: &off {mon: {disabled: true}, mgr: {disabled: true}, osd: {disabled: true}}
+    startupProbe: *off
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: rook-config-override, namespace: rook-ceph}
+data:
+  config: |
+    [global]
+    # The monitors' stores are on the disk of the machine that runs the tests.
+    mon data avail warn = 1
+    mon data avail crit = 1
+    osd pool default pg autoscale mode = off
+    # Debian has a relative path here, and Rook changes the working directory.
+    osd class dir = /usr/lib/${architecture}-linux-gnu/rados-classes
+    osd mclock skip benchmark = true
+    osd mclock profile = high_recovery_ops
+    mgr initial modules = iostat
+---
+apiVersion: ceph.rook.io/v1
+kind: CephBlockPool
+metadata: {name: data, namespace: rook-ceph}
+spec:
+  failureDomain: host
+  replicated: {size: 3}
