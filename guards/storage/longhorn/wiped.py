@@ -78,7 +78,7 @@ def _replicas(state: State, dead: set[str]) -> list[Change]:
     if volumes := state.without_copy(left):
         cause = f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}"
         look = inspection("bring back a Node or disk that has one", kubectl(state.namespace, "get", "replicas"))
-        restore = Remedy("delete these volumes, and restore their backups")
+        restore = Remedy(f"if none comes back, delete {', '.join(volumes)}, and restore their backups")
         raise Refused(cause, remedies=(look, *_recreation(state, left), restore))
     if lost and not left:
         names = [each.name for each in lost]

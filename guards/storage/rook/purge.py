@@ -82,7 +82,7 @@ def leftovers(
 def _remove_key(toolbox: Toolbox, recorded: Recorded, number: int) -> None:
     """Read the map again, because a new OSD may have got the number, and with it this key, since the first reading."""
     if all(each.number != number for each in map_of(toolbox, recorded.fsid).osds):
-        toolbox.run("auth", "rm", f"osd.{number}")
+        toolbox.run("auth", "rm", f"osd.{number}", within=FRESH)
 
 
 def _change(toolbox: Toolbox, *words: str) -> None:

@@ -47,13 +47,13 @@ def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: 
     yield from _listing(successor)
     names = " ".join(each.name for each in purged)
     delete = successor.kubectl(f"delete deployment {names}")
-    skipped = f"see whether Rook skips a disk because it is not wiped completely ({WIPING}), or is filtered out"
+    skipped = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({WIPING})"
     if purged and successor.discarded:
-        cause = "Rook has found a purged OSD again, so its disk was not wiped completely"
-        # `explain` repeats this until the next run, when the name may belong to a new OSD.
-        still = f"only if its ROOK_OSD_UUID still begins with {' or '.join(each.uuid[:8] for each in purged)}"
-        find = Step(f"{cause}. Take its ROOK_BLOCK_PATH, {still}", successor.kubectl(f"describe deployment {names}"))
-        yield safe(f"wipe only that disk ({WIPING}), and delete its Deployment", delete, find)
+        cause = "Rook has found a purged OSD again, so its disk was not wiped completely: look up its ROOK_BLOCK_PATH"
+        yield inspection(cause, successor.kubectl(f"describe deployment {names}"))
+        # `explain` repeats this until the next run. By then the path and the name may be those of another OSD.
+        wipe = f"wipe only that disk on Node {successor.node} whose label has {_uuids(purged)} ({WIPING})"
+        yield Remedy(f"{wipe}, and delete its Deployment", delete)
     elif purged:
         yield safe("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
         yield inspection(skipped, _preparation(successor))
@@ -82,7 +82,8 @@ def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) ->
     if not theirs:
         remedies = [inspection("see whether Rook finds its disk", _preparation(successor)), _restart(successor)]
     purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
-    lost = "only if its disk is certainly lost, and `ceph status` shows every placement group active, purge it"
+    still = f"`ceph osd dump` still shows it with {_uuids(missing)}, and every placement group is active"
+    lost = f"only if its disk is certainly lost, {still}, purge {named(missing)}"
     return Refused(cause, remedies=[*remedies, Remedy(lost, purge)])
 
 
@@ -104,8 +105,13 @@ def _listing(successor: Successor) -> Iterator[Remedy]:
 
 
 def _preparation(successor: Successor) -> str:
-    """The reason for skipping a disk can be anywhere in a long log."""
-    return successor.kubectl("logs -l app=rook-ceph-osd-prepare --prefix --tail=-1 | grep -e skipping -e fail")
+    """The reason for skipping a disk can be anywhere in a long log. Other Nodes skip the disks of their OSDs."""
+    pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node}"
+    return f"{successor.kubectl(pods)} | xargs -rn1 {successor.kubectl('logs')} | grep -e skipping -e fail"
+
+
+def _uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
+    return f"a UUID that begins with {' or '.join(each.uuid[:8] for each in osds)}"
 
 
 def _restart(successor: Successor) -> Remedy:

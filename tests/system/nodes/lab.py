@@ -115,7 +115,7 @@ class Lab:
         """Set the gate up as a new user would, with this one `storage` entry and these other lines in rollout.yaml."""
         for command in (
             "rm rollout.yaml",
-            f"capi-rollout init --namespace {self.name} --image {STEP_IMAGE} --install-crd",
+            f"capi-rollout init --cluster {self.name} --namespace {self.name} --image {STEP_IMAGE} --install-crd",
             *(f"echo '{line}' >> rollout.yaml" for line in (f"storage: [{storage}]", *lines)),
             "capi-rollout connect --yes",
             "capi-rollout export",

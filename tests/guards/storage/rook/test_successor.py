@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from guards.shared.remedies import Purpose, Risk
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity, shortage
 from guards.storage.pod import LONGEST_MESSAGE
@@ -77,15 +78,18 @@ def test_node_list_is_the_first_cause_only_if_it_lacks_the_successor(ceph: Scrip
     assert all(each.command for each in causes)
 
 
-@pytest.mark.parametrize(("uuid", "verb"), [("uuid-0", "delete"), ("unknown", "describe"), ("uuid-1", "logs")])
-def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, verb) -> None:
+@pytest.mark.parametrize(("uuid", "wipes"), [("uuid-0", 1), ("unknown", 0), ("uuid-1", 0)])
+def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, wipes) -> None:
+    """Paths change with a reboot, and a new OSD can get the name. So the advice identifies the disk by its label."""
     purged(ceph).objects["Deployment"].append(osd_deployment(0, uuid, "d.lab"))
-    assert counted(ceph).causes[0].command.split()[3] == verb
+    causes = counted(ceph).causes
+    assert causes[0].purpose is Purpose.INSPECT
+    advice = [each for each in causes if "delete deployment" in each.command]
+    assert [(each.loss, uuid in each.text) for each in advice] == [(Risk.DATA, True)] * wipes
 
 
-def test_advice_to_wipe_names_the_uuid_because_a_new_osd_can_get_the_same_deployment_name(ceph: Scripted) -> None:
-    purged(ceph).objects["Deployment"].append(osd_deployment(0, "uuid-0", "d.lab"))
-    assert counted(ceph).causes[0].first[0].text.endswith("ROOK_OSD_UUID still begins with uuid-0")
+def test_skipped_disks_are_looked_up_only_on_the_successor(ceph: Scripted) -> None:
+    assert "spec.nodeName=d " in counted(purged(ceph)).causes[0].command
 
 
 @pytest.mark.parametrize(("disks", "successor"), [(Disks.KEPT, "new"), (Disks.WIPED, "old")], ids=["kept", "in place"])
