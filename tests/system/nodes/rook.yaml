@@ -25,6 +25,9 @@ data:
     # The monitors' stores are on the disk of the machine that runs the tests.
     mon data avail warn = 1
     mon data avail crit = 1
+    # On a busy machine, these warnings would hold a rollout for 15 minutes and for a day.
+    mon warn on slow ping time = 60000
+    bluestore slow ops warn threshold = 100000
     osd pool default pg autoscale mode = off
     # Debian has a relative path here, and Rook changes the working directory.
     osd class dir = /usr/lib/${architecture}-linux-gnu/rados-classes
