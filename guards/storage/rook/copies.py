@@ -74,7 +74,7 @@ def lost_quorums(namespace: str, monitors: Mapping[str, int]) -> Iterator[LastCo
     for node, count in sorted(monitors.items()):
         if 2 * count >= sum(monitors.values()):
             text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
-            fix = safe("wait for a monitor that is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
+            fix = safe("wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
             yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, (fix,))
 
 

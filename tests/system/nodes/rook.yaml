@@ -32,6 +32,9 @@ data:
     # Debian has a relative path here, and Rook changes the working directory.
     osd class dir = /usr/lib/${architecture}-linux-gnu/rados-classes
     osd mclock skip benchmark = true
+    # Loop devices count as hard disks, whose default limits let Ceph recover one small object a second.
+    osd mclock max capacity iops hdd = 20000
+    osd mclock max sequential bandwidth hdd = 4000000000
     osd mclock profile = high_recovery_ops
     mgr initial modules = iostat
 ---
