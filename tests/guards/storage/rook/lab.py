@@ -93,7 +93,7 @@ class Lab:
         def monotonic() -> float:
             return steady() + 3600 * max(0, len(pauses) - attempts + 2) * bool(pauses)
 
-        result, refusal = self.folder / "result", self.folder / "refusal"
+        result, refusal = self.folder / "result", self.folder / "termination-log"
         result.write_text("")
         pod = Pod(self.folder / "secrets", self.folder, refusal, sleep, monotonic)
         values |= {"namespace": "default", "cluster": "homelab", ENTRY: encode_storage([self.entry])}
