@@ -78,12 +78,14 @@ def test_node_list_is_the_first_cause_only_if_it_lacks_the_successor(ceph: Scrip
     assert all(each.command for each in causes)
 
 
-@pytest.mark.parametrize(("uuid", "wipes"), [("uuid-0", 1), ("unknown", 0), ("uuid-1", 0)])
-def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, wipes) -> None:
+@pytest.mark.parametrize(
+    ("uuid", "verb", "wipes"), [("uuid-0", "describe", 1), ("unknown", "describe", 0), ("uuid-1", "logs", 0)]
+)
+def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph: Scripted, uuid, verb, wipes) -> None:
     """Paths change with a reboot, and a new OSD can get the name. So the advice identifies the disk by its label."""
     purged(ceph).objects["Deployment"].append(osd_deployment(0, uuid, "d.lab"))
     causes = counted(ceph).causes
-    assert causes[0].purpose is Purpose.INSPECT
+    assert (causes[0].purpose, verb in causes[0].command.split()) == (Purpose.INSPECT, True)
     advice = [each for each in causes if "delete deployment" in each.command]
     assert [(each.loss, uuid in each.text) for each in advice] == [(Risk.DATA, True)] * wipes
 
