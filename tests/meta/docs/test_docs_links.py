@@ -10,10 +10,10 @@ from tests.meta.docs.test_docs import MANUAL, ROOT, STUBS, anchors
 
 SOURCES = ("guards/**/*.py", "workflows/**/*.py", "examples/**/*.py", "overlay/**/*.yaml", "*.json", "*.y*ml")
 RELEASED = {
-    "86dd1b7": "argo-ui install notify operate reference storage",
-    "de0afab": "argo-settings argo-ui checks configuration control-planes enforce-setup fleet in-place install notify",
+    "86dd1b7": "install storage",
+    "de0afab": "argo-settings checks configuration enforce-setup fleet in-place install",
 }
-"""Release -> the pages that its schemas, `init`, example and messages name. 5176d21 named none."""
+"""Release -> the pages that its messages and the file that `init` writes name. 5176d21 named none."""
 RELEASED_PAGES = sorted({f"{name}.md" for names in RELEASED.values() for name in names.split()})
 
 
