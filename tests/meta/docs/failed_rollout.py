@@ -1,0 +1,92 @@
+"""The rollout of docs/a-failed-rollout.md: the real steps and the real CLI on a simulated cluster.
+
+Run as a module, it prints the HTML report of a good rollout, which docs/rollout.png shows.
+"""
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout
+from dataclasses import replace
+from functools import partial
+from io import StringIO
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from types import SimpleNamespace
+from unittest.mock import patch
+
+from guards.core.rollout.messages.notifications import Message
+from guards.output.journal import Journal
+from guards.parameters import Notify
+from guards.runner.receivers import request
+from guards.simulator.timing import METAL
+from tests.rollouts.repair.outage import PLAIN
+from tests.rollouts.replicated.cluster import Workflow
+from tests.rollouts.replicated.driver import World
+from workflows.terminal.layout import wrapped
+
+WIDTH = 110
+POOL = "workers"
+
+
+class Run(Workflow):
+    """A run whose pods keep their times and all their outputs in the Workflow, where `report` reads them."""
+
+    def step(self, verb: str):
+        key = str(len(self.nodes))
+        with TemporaryDirectory() as folder:
+            with patch("tests.support.rollouts.harness.Journal", partial(Journal, outputs=Path(folder))):
+                result = super().step(verb)
+            written = [
+                {"name": each.name, "value": each.read_text(encoding="utf-8")} for each in Path(folder).iterdir()
+            ]
+        self.nodes[key] |= {"outputs": {"parameters": written}, "finishedAt": f"{self.cluster.now():%FT%TZ}"}
+        return result
+
+
+class Homelab(World):
+    """Three control-plane machines and three workers, with the timings of bare metal and the default parameters."""
+
+    def __init__(self) -> None:
+        with patch("tests.rollouts.replicated.cluster.SLOW", METAL):
+            super().__init__(replace(PLAIN, workers={POOL: 3}, slow_hardware=True, deletion_order="Oldest"))
+        self.git = self._repository
+        self.cluster.change(POOL, deletion_order="Oldest")
+        self.cluster.installed = lambda: {"enforce": "true", "controlPlaneTimeout": "45m", "workersTimeout": "60m"}
+        self.cluster.receiver = self
+        self.shown: list[str] = []
+        """What the operator has seen, in order."""
+
+    def send(self, message: Message) -> None:
+        """Show a notification as ntfy receives it, below its time."""
+        body = request(Notify.NTFY, "https://ntfy.example.org/topic", "", message).body
+        lines = [part for line in body["message"].splitlines() for part in wrapped(line, WIDTH)]
+        self.shown.append("\n".join([f"{message.at:%H:%M}  {body['title']}", *lines]))
+
+    def type(self, command: str, paragraphs: int | None = None) -> None:
+        """Show a command with its output, or with the first paragraphs of that."""
+        with _terminal():
+            text = self.terminal.run(command).text
+        self.shown.append(f"$ {command}\n" + "\n\n".join(text.split("\n\n")[:paragraphs]))
+
+    def submit(self, command: str) -> Run:
+        """Let the CLI build the Workflow, and run it to its end."""
+        assert self.terminal.run(command).exit == 0
+        with patch("tests.rollouts.replicated.driver.Workflow", Run), redirect_stdout(StringIO()):
+            self._supervise(self.terminal.submitted.pop(), None)
+        return self.cluster.runs[-1]
+
+
+@contextmanager
+def _terminal() -> Iterator[None]:
+    """Make the CLI wrap its output as in a terminal of `WIDTH` columns."""
+    system = SimpleNamespace(stdout=SimpleNamespace(isatty=lambda: True), maxsize=sys.maxsize)
+    with patch("workflows.terminal.layout.sys", system), patch.dict("os.environ", COLUMNS=str(WIDTH)):
+        yield
+
+
+if __name__ == "__main__":
+    homelab = Homelab()
+    homelab.git.commit("cp", POOL)
+    homelab.cluster.advance(5)
+    homelab.submit("capi-rollout submit --cluster homelab")
+    sys.stdout.write(homelab.terminal.run("capi-rollout report --cluster homelab -o html").stdout)
