@@ -29,7 +29,7 @@ from tests.system.cluster.management import LONGEST, ROOT, Management, Run, wait
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep, pytest.mark.timeout(2400)]
 
 PAGE = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-INSTALL, _, INIT, _, EXPORT, APPLY = re.findall(r"```sh\n(.*?)\n```", PAGE, re.DOTALL)[0].splitlines()
+INSTALL, _, INIT, _, EXPORT, APPLY = re.findall(r"```sh\n(pipx .*?)\n```", PAGE, re.DOTALL)[0].splitlines()
 (PUSH,) = re.findall(r"`(scripts/image --push [^`]+)`", PAGE)
 DOWNLOADS = re.compile(r"PIP_\w+|SSL_CERT_\w+|(?i:(https?|no)_proxy)")
 """The pattern of the environment variable names that pip may need to reach its package index."""
