@@ -21,7 +21,7 @@ CLUSTER = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 
 snapshot = Container(
     name="etcd-snapshot",
-    image="ghcr.io/siderolabs/talosctl:v1.13.9",
+    image="ghcr.io/siderolabs/talosctl:v1.12.6",
     inputs=[Parameter(name="namespace"), Parameter(name="cluster"), Parameter(name="run")],
     command=["/talosctl", f"--talosconfig=/talos/{CLUSTER}"],
     args=["etcd", "snapshot", "/backup/" + CLUSTER + ".{{inputs.parameters.run}}.db"],
