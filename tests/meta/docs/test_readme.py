@@ -5,7 +5,10 @@ Its links are checked with the other docs.
 
 import os
 import re
+import shlex
+import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -28,14 +31,31 @@ def persons_shell() -> dict[str, str]:
     return {key: value for key, value in os.environ.items() if key != "VIRTUAL_ENV"} | {"PATH": ":".join(path)}
 
 
-def test_readme_begins_with_the_demo_and_test_commands() -> None:
-    first = re.findall(r"```sh\n(.*?)```", README, re.DOTALL)[0].splitlines()
-    assert [line.split()[0] for line in first] == ["scripts/demo", "scripts/test"]
+def test_readme_begins_with_a_plan_and_then_the_demo_and_test_commands() -> None:
+    assert [line.split()[0] for line in SHELL[:4]] == ["pipx", "capi-rollout", "scripts/demo", "scripts/test"]
+
+
+@pytest.mark.thorough
+def test_plan_of_a_patch_upgrade_of_the_example_begins_as_shown(tmp_path: Path) -> None:
+    def shell(script: str) -> str:
+        environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(tmp_path / "none")}
+        return subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env=environment, text=True)
+
+    commit = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm change"
+    pools = shutil.copytree(ROOT / "overlay/management/homelab", tmp_path / "homelab")
+    shell(f"git init -q; {commit}; git update-ref refs/remotes/origin/main HEAD")
+    for path in pools.glob("*.yaml"):
+        path.write_text(path.read_text().replace("version: v1.36.1", "version: v1.36.2"))
+    shell(commit)
+    (shown,) = re.findall(r"```text\n(.*?)```", README, re.DOTALL)
+    assert shell(SHELL[1].replace("capi-rollout", f"{shlex.quote(sys.executable)} -P -m workflows")).startswith(shown)
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:
     page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-    assert re.findall(r"```sh\n.*?```", page, re.DOTALL)[0] in README
+    sync_period, install = re.findall(r"```sh\n.*?```", page, re.DOTALL)[:2]
+    assert sync_period in README
+    assert install in README
 
 
 def test_readme_table_lists_every_docs_page() -> None:
