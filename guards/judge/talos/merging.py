@@ -37,12 +37,16 @@ def _deletes(node: Node) -> bool:
     return node.text("$patch") == "delete"
 
 
-def _merged(base: Node | None, patch: Node) -> Node | None:
+def _merged(base: Node | None, patch: Node, name: str = "") -> Node | None:
     if _deletes(patch):
         return None
     if isinstance(patch.value, dict):
         old = base.entries() if base else {}
-        new = old | {key: _merged(old.get(key), node) for key, node in patch.value.items()}
+        new = old | {
+            # An argument's values replace the earlier ones, even if they are a list or empty.
+            key: node if name == "extraArgs" and not _deletes(node) else _merged(old.get(key), node, key)
+            for key, node in patch.value.items()
+        }
         kept = {key: node for key, node in new.items() if node is not None}
         only_deletes = patch.value and not kept and base is None
         return None if only_deletes else Node(kept, patch.place)
