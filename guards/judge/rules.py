@@ -2,8 +2,9 @@
 
 from collections.abc import Iterable, Iterator
 
-from guards.judge import images, talos_versions, versions
+from guards.judge import images, kubeadm, talos_versions, versions
 from guards.judge.findings import Finding, Rule
+from guards.judge.flags.rules import removed_flag
 from guards.judge.servers import on_each_server
 from guards.judge.successor import Successor
 from guards.judge.talos import rules as talos
@@ -13,10 +14,14 @@ STEPS = (Rule(versions.minor_skip, "minor-skip"), Rule(versions.downgrade, "down
 SKEW = Rule(versions.worker_skew, "version-skew")
 OF_THE_GATE = (*STEPS, SKEW)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
+OF_A_CHANGE = (*OF_THE_GATE, Rule(kubeadm.provider_too_old, "version-skew", "provider-version"))
+"""The rules that can find more if they know the pool before the change."""
 RULES: tuple[Rule, ...] = (
-    *OF_THE_GATE,
+    *OF_A_CHANGE,
     Rule(versions.version_format, "version-skew"),
     Rule(versions.image_of_another_version, "version-skew"),
+    Rule(kubeadm.commands_of_another_version, "version-skew"),
+    Rule(on_each_server(removed_flag), "removed-flag"),
     Rule(on_each_server(versions.pinned_component), "talos-config", "talos-version"),
     Rule(talos_versions.talos_version_format, "talos-config", "talos-version"),
     Rule(on_each_server(talos_versions.kubernetes_too_old), "talos-config", "talos-version"),

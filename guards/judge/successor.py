@@ -120,6 +120,8 @@ class Successor:
     """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
     provider_talos: Minor | None = None
     """The Talos version that the installed bootstrap provider is built on."""
+    kubeadm_provider: str = ""
+    """The release of Cluster API's kubeadm control-plane provider, such as `v1.12.3`. Empty if it is unknown."""
     skipped_checks: tuple[str, ...] = ()
     """For a MachineDeployment, the checks that Cluster API skips before it creates a machine."""
     rolls: bool = False
@@ -139,6 +141,11 @@ class Successor:
     def talos(self) -> Part | None:
         """The TalosConfig, if the pool has one and it is at hand."""
         return self.bootstrap if self.uses_talos else None
+
+    @property
+    def kubeadm(self) -> Part | None:
+        """The KubeadmConfig, if the pool has one and it is at hand."""
+        return self.bootstrap if self.bootstrap_kind == "KubeadmConfig" else None
 
     @property
     def environment_name(self) -> str:

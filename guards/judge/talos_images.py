@@ -39,23 +39,24 @@ def needed(successor: Successor) -> dict[str, Needed]:
 
 
 def installer_of(successor: Successor) -> Needed | None:
-    return _known(successor).get(_INSTALLER)
+    return images_by_component(successor).get(_INSTALLER)
 
 
 def kubernetes_images(successor: Successor) -> list[Needed]:
     """Return the images whose tag is a Kubernetes version."""
-    return [each for name, each in _known(successor).items() if name not in (_INSTALLER, _ETCD)]
+    return [each for name, each in images_by_component(successor).items() if name not in (_INSTALLER, _ETCD)]
 
 
 def component_images(successor: Successor) -> list[Needed]:
-    return [each for name, each in _known(successor).items() if name != _INSTALLER]
+    return [each for name, each in images_by_component(successor).items() if name != _INSTALLER]
 
 
 def tag_of(image: Image) -> str:
     return image.label.partition("@")[0].rpartition("/")[2].partition(":")[2]
 
 
-def _known(successor: Successor) -> dict[str, Needed]:
+def images_by_component(successor: Successor) -> dict[str, Needed]:
+    """Return the same as `needed`, but nothing if the images cannot be determined."""
     try:
         return needed(successor)
     except ValueError:

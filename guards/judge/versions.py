@@ -85,7 +85,7 @@ def worker_skew(successor: Successor) -> Iterator[Finding]:
 
 def image_of_another_version(successor: Successor) -> Iterator[Finding]:
     """An OS image that is named after a Kubernetes version is named after this one. It is a guess."""
-    wanted = _numbers(successor.version.text())
+    wanted = numbers_of(successor.version.text())
     if not wanted or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
         return
     for field, node, found in versions_in_names(successor.infrastructure):
@@ -100,9 +100,9 @@ def image_of_another_version(successor: Successor) -> Iterator[Finding]:
 
 def pinned_component(successor: Successor) -> Iterator[Finding]:
     """A Talos patch does not keep the kubelet or another component at another version. That may be intended."""
-    wanted = _numbers(successor.version.text())
+    wanted = numbers_of(successor.version.text())
     for each in kubernetes_images(successor) if len(wanted) == 3 else ():
-        if each.named and len(pinned := _numbers(tag_of(each.image))) == 3 and pinned != wanted:
+        if each.named and len(pinned := numbers_of(tag_of(each.image))) == 3 and pinned != wanted:
             text = (
                 f"the {each.what} is pinned to {tag_of(each.image)}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
@@ -114,6 +114,6 @@ def _is_usable(version: str) -> bool:
     return len(version) < 100 and minor(version) is not None
 
 
-def _numbers(version: str) -> tuple[int, ...]:
+def numbers_of(version: str) -> tuple[int, ...]:
     found = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", version)
     return tuple(int(each) for each in found.groups() if each) if found else ()

@@ -3,9 +3,11 @@
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
+from guards.core.gate.machines.versions import numbers
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
 from guards.judge.findings import Level, Rule
+from guards.judge.kubeadm import needs_binding
 from guards.judge.rules import OF_THE_GATE, RULES, judge
 from guards.judge.successor import NOWHERE, Means, Part, Successor
 from guards.kube.access import CLUSTER, SIDERO
@@ -16,6 +18,7 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import talos_inputs
 from guards.probes.context import Context, T
+from guards.probes.kubeadm_inputs import kubeadm_provider
 from guards.shared.located import Node, written
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
@@ -35,7 +38,10 @@ def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
     except KubeError:  # the probe that asks has read the same objects, and reports this
         return
     found = outcomes(pool, successor, OF_THE_CONFIGURATION)
-    yield from (each for each in found if each.status is Status.FAILED or each.is_warning)
+    # What the other rules leave unchecked only says that talosctl is off.
+    yield from (
+        each for each in found if each.status is Status.FAILED or each.is_warning or each.rule == "removed-flag"
+    )
 
 
 def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
@@ -56,7 +62,7 @@ def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterato
 def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
     """Return the pool's next machine. Raises the errors of guards.kube.errors.
 
-    An infrastructure template or ServerClass that the caller may not read is left out.
+    An infrastructure template, KubeadmConfigTemplate or ServerClass that the caller may not read is left out.
     """
     own = Part(pool.kind, pool.name, written(mapping(context.object_of(pool), "spec"), NOWHERE))
     if pool.scope is Scope.CONTROL_PLANE:
@@ -65,6 +71,9 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
         named = machine_template(context.object_of(pool)).bootstrap
         kind, owner = named.kind.removesuffix("Template"), (named.kind, named.name)
     config = context.bootstrap_of(pool) if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE else None
+    if kind == "KubeadmConfig" and config is None:
+        with suppress(_Unread):  # under a Talos control plane, a run has no right to these templates
+            config = _readable(lambda: context.bootstrap_of(pool))
     bootstrap = config and Part(*owner, written(config[1], NOWHERE))
     named, infrastructure, server_class = context.infrastructure_of(pool), None, None
     enabled = parse_probes(context.parameters.preconditions)
@@ -82,6 +91,10 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
             classes = _readable(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
             server_class = _part("ServerClass", name, classes.get(name), "spec")
     boots = bool(servers or server_class) and Probe.IMAGES in enabled
+    oldest = min(filter(None, (each.version for each in context.snapshot.machines_in(pool))), key=numbers, default="")
+    needs_provider = (
+        pool.scope is Scope.CONTROL_PLANE and kind == "KubeadmConfig" and needs_binding(oldest, pool.version)
+    )
     return Successor(
         own,
         pool.scope is Scope.CONTROL_PLANE,
@@ -96,6 +109,8 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
         network=_network(context) if means.talosctl and kind == "TalosConfig" else None,
         provider_talos=context.once(talos_inputs.provider_talos) if means.talosctl and kind == "TalosConfig" else None,
         provider=context.parameters.control_plane_provider,
+        kubeadm_provider=context.once(kubeadm_provider) if needs_provider else "",
+        before=Successor(own, pool.scope is Scope.CONTROL_PLANE, Node(oldest, NOWHERE)),
         means=means,
     )
 

@@ -24,7 +24,7 @@ RuleId = Literal[
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
-    "storage-setup",
+    "storage-setup", "removed-flag",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -228,6 +228,7 @@ PRECONDITIONS = {
     "kubelet-skew": "a worker would be more than three minor versions behind the control plane; exits with code 3",
     "version-skew": "the version is not vX.Y.Z, or Cluster API would not create a worker of it; exits with code 3",
     "talos-config": "Talos would reject the machine configuration or its Kubernetes version; exits with code 3",
+    "removed-flag": "a Kubernetes component would not start with one of its flags or feature gates; exits with code 3",
     "missing-template": "an infrastructure or bootstrap template does not exist",
     "missing-secret": "a referenced Secret or its key does not exist",
     "host-match": "the freed host does not fit the new template, and no other host is free",

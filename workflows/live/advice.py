@@ -13,6 +13,7 @@ HEADLINES = {
     **dict.fromkeys(("new-run", "scope"), "The rollout needs another run"),
     **dict.fromkeys(NEEDS_COMMIT, "The new Kubernetes version cannot be rolled out"),
     "talos-config": "The Talos configuration is invalid",
+    "removed-flag": "A Kubernetes component would not start with its configuration",
     "hook": "A hook holds the rollout",
     "check": "A health check holds the rollout",
     "heartbeat": "A missing heartbeat holds the rollout",

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
+from tests.guards.judge.kubeadm_pools import joining
 from tests.support.talos.samples import DISK, FAILING, LINK, Spec, operations, strategic
 
 BEFORE = "v1.34.1"
@@ -25,6 +26,8 @@ class Commit:
     """Which pool changes; None if either may."""
     kind: str = "MetalMachine"
     template: dict[str, Any] = field(default_factory=dict)
+    kubeadm: dict[str, Any] = field(default_factory=dict)
+    """The KubeadmConfig of workers without `talos`."""
     seen_by: frozenset[str] = ALL
     """The commands that have the inputs to find it."""
 
@@ -43,6 +46,13 @@ def metal3(rule: str, level: str, name: str, **more: Any) -> Commit:
     )
 
 
+def with_kubeadm(rule: str, level: str, config: dict[str, Any]) -> Commit:
+    return Commit(rule, level, talos=None, on_control_plane=False, kubeadm=config)
+
+
+CLOUD = "{extraArgs: {cloud-provider: external}}"
+OF_A_KUBEADM_CONTROL_PLANE = {"provider_too_old"}
+"""The rules that these commits cannot show, because their control plane is Talos. See test_kubeadm.py."""
 COMMITS = (
     Commit("", version="v1.34.2"),
     Commit("", talos=installer("v1.13.9", "v1.11"), version="v1.35.0", on_control_plane=True),
@@ -53,6 +63,11 @@ COMMITS = (
     Commit("version_format", version="v1.34"),
     metal3("image_of_another_version", "warning", "node-v1.33.0.raw", talos=None, on_control_plane=False),
     Commit("pinned_component", "warning", kubelet("ghcr.io/siderolabs/kubelet:v1.34.0")),
+    Commit("removed_flag", talos=strategic("machine: {kubelet: {extraConfig: {featureGates: {AppArmor: true}}}}")),
+    Commit("removed_flag", talos=strategic(f"cluster: {{apiServer: {CLOUD}}}"), on_control_plane=True),
+    Commit("", talos=strategic(f"cluster: {{controllerManager: {CLOUD}}}"), on_control_plane=True),
+    with_kubeadm("removed_flag", "error", joining([{"name": "feature-gates", "value": "SidecarContainers=false"}])),
+    with_kubeadm("commands_of_another_version", "warning", {"preKubeadmCommands": ["KUBERNETES_VERSION=1.33.4"]}),
     Commit("talos_version_format", talos=strategic(talos="newest")),
     Commit("kubernetes_too_old", talos=strategic(talos="v1.14"), version="v1.31.0", on_control_plane=False),
     Commit("kubernetes_too_new", talos=installer("v1.10.9", "v1.10")),

@@ -28,7 +28,7 @@ from guards.probes.prober import Prober
 from guards.probes.talos_config import talos_config
 from guards.shared.preconditions import parse_probes
 from guards.talos.talosctl import SWITCH
-from tests.guards.judge.commits import BEFORE, COMMITS, Commit, varied
+from tests.guards.judge.commits import BEFORE, COMMITS, OF_A_KUBEADM_CONTROL_PLANE, Commit, varied
 from tests.support.core.builders import old, parameters, pool, snapshot
 from tests.support.probes.images import environment
 from tests.support.probes.workers import Stored, stored
@@ -91,7 +91,7 @@ def objects_of(commit: Commit, *, applied: bool = True) -> list[Object]:
     if on_cp:
         cp["spec"]["controlPlaneConfig"]["controlplane"] = {"generateType": "controlplane", **(commit.talos or {})}
     if on_workers:
-        spec = {} if commit.talos is None else {"generateType": "worker", **commit.talos}
+        spec = commit.kubeadm if commit.talos is None else {"generateType": "worker", **commit.talos}
         kind = "KubeadmConfigTemplate" if commit.talos is None else "TalosConfigTemplate"
         config = other(BOOTSTRAP, kind, "new", {"template": {"spec": spec}})
         workers["spec"]["template"]["spec"]["bootstrap"]["configRef"] |= {"kind": kind, "name": "new"}
@@ -179,7 +179,7 @@ def fired(monkeypatch: pytest.MonkeyPatch) -> set[tuple[str, str]]:
 
 
 def test_the_commits_cover_every_rule() -> None:
-    assert {each.rule for each in COMMITS} - {""} == {each.name for each in rules.RULES}
+    assert {each.rule for each in COMMITS} - {""} == {each.name for each in rules.RULES} - OF_A_KUBEADM_CONTROL_PLANE
 
 
 def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple[str, str]]) -> list[str]:

@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from guards.judge import findings
-from guards.judge.rules import OF_THE_GATE, RULES, STEPS, judge
+from guards.judge.rules import OF_A_CHANGE, RULES, STEPS, judge
 from guards.judge.successor import Means, NotYaml, Part, Successor
 from guards.judge.talos import rules as talos
 from guards.kube.access import BOOTSTRAP, CLUSTER, MACHINE_DEPLOYMENT
@@ -16,7 +16,7 @@ from guards.talos import talosctl
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object, same_namespace
-from workflows.verify.rules import parallel, talos_inputs, topology
+from workflows.verify.rules import kubeadm_inputs, parallel, talos_inputs, topology
 from workflows.verify.rules.changes import both
 from workflows.verify.rules.exempt import run_values
 from workflows.verify.rules.pairs import cluster_of_control_plane
@@ -52,7 +52,7 @@ def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         else:
             pairs = zip(now.successors(applier, item), then.successors(had, old), strict=False)
             found = [replace(new, before=was) for new, was in pairs if new.is_control_plane][:1]
-        yield from now.findings(applier, item, found, OF_THE_GATE)
+        yield from now.findings(applier, item, found, OF_A_CHANGE)
 
 
 def _chains_upgrades(of_class: Object | None) -> bool:
@@ -178,9 +178,8 @@ class _Reader:
                 part = self._part(template, _at(template, *TEMPLATE), certain=certain) if template else None
                 found = replace(found, infrastructure_kind=reference.kind, infrastructure=part)
             else:
-                specs = configurations(template) if template else []
-                part = self._part(template, specs[0], certain=certain) if template and specs else None
-                kind = "TalosConfig" if specs else reference.kind.removesuffix("Template")
+                kind, spec = _bootstrap(template) or (reference.kind.removesuffix("Template"), None)
+                part = self._part(template, spec, certain=certain) if template and spec else None
                 found = replace(found, bootstrap_kind=kind, bootstrap=part)
         cluster = self._cluster(applier, item)
         server_class, servers = self._server_class(applier, found.infrastructure), []
@@ -193,6 +192,7 @@ class _Reader:
             servers=tuple(self._part(each, _at(each, "spec"), certain=sure) for each, sure in servers) or None,
             environments={each.name: self._part(each, _at(each, "spec")) for each in booted},
             provider_talos=talos_inputs.provider_talos(self.tree, applier),
+            kubeadm_provider=kubeadm_inputs.provider(self.tree, applier) if is_control_plane else "",
             network=_at(cluster, "spec", "clusterNetwork") if cluster else None,
         )
 
@@ -233,6 +233,14 @@ class _Reader:
         self._owners[id(part)] = part, item
         self._used.add(id(item))
         return part
+
+
+def _bootstrap(template: Object | None) -> tuple[str, Node] | None:
+    """Return the kind and the spec of the bootstrap configuration in a template."""
+    if template and (specs := configurations(template)):
+        return "TalosConfig", specs[0]
+    spec = kubeadm_inputs.configuration(template) if template else None
+    return ("KubeadmConfig", spec) if spec else None
 
 
 def _labelled(item: Object) -> str:

@@ -16,7 +16,7 @@ def servers(tree: Tree, applier: Applier, template: Part, of_class: Part | None)
     pinned = template.spec.text("serverRef", "name")
     wanted = of_class.spec.entries("selector", "matchLabels") if of_class else {}
     has_more = of_class and (of_class.spec.at("selector", "matchExpressions") or of_class.spec.entries("qualifiers"))
-    for server in _of_kind(tree, applier, SIDERO, "Server"):
+    for server in of_kind(tree, applier, SIDERO, "Server"):
         if pinned:
             yield from [(server, True)] if server.name == pinned else ()
         elif all(server.label(key) in ("", value.text()) for key, value in wanted.items()):
@@ -25,18 +25,18 @@ def servers(tree: Tree, applier: Applier, template: Part, of_class: Part | None)
 
 
 def environments(tree: Tree, applier: Applier) -> list[Object]:
-    return _of_kind(tree, applier, SIDERO, "Environment")
+    return of_kind(tree, applier, SIDERO, "Environment")
 
 
 def provider_talos(tree: Tree, applier: Applier) -> Minor | None:
     """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
-    found = _of_kind(tree, applier, "apps", "Deployment")
+    found = of_kind(tree, applier, "apps", "Deployment")
     containers = (each for item in found for each in item.root.items("spec", "template", "spec", "containers"))
     versions = {built_on(each.text("image")) for each in containers if PROVIDER_IMAGE in each.text("image")}
     return versions.pop() if len(versions) == 1 else None
 
 
-def _of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
+def of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
     found = [each for each in tree.around(applier, _kind).get(kind, []) if each[1].group == group]
     return [item for by, item in found if by.realm == applier.realm]
 

@@ -1,0 +1,86 @@
+"""The warnings for kubeadm pools: scripts that install another Kubernetes, and a provider that is too old for it."""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from guards.judge.findings import Finding, Level
+from guards.judge.successor import Part, Successor
+from guards.judge.versions import numbers_of
+from guards.shared.located import Node
+
+_INSTALLED = re.compile(
+    r"(?:(?:kubernetes|k8s|kube|kubelet|kubeadm)_?version=|\bkube(?:let|adm)[=-]|/core:/stable:/|dl\.k8s\.io/(?:release/)?)"
+    r"""["']?v?(1\.\d\d(?:\.\d{1,3})?)\b""",
+    re.IGNORECASE,
+)
+"""A Kubernetes version in a shell variable, a package name, a package repository or a download address."""
+_COMMENT = re.compile(r"(^|\s)#.*")
+_NEEDS_BINDING = {(1, 33): 12, (1, 34): 8, (1, 35): 5, (1, 36): 1}
+"""The first patch of each Kubernetes minor version whose API server reaches the kubelets only through the
+ClusterRoleBinding `kubeadm:apiserver-kubelet-client`. Later minor versions all need it.
+"""
+_CREATES_BINDING = {(1, 11): 11, (1, 12): 8, (1, 13): 2}
+"""The same for the releases of the kubeadm control-plane provider that create it in an upgrade.
+
+Source of both: the troubleshooting page of Cluster API 1.14, and workload_cluster_rbac.go at these tags.
+"""
+_PROVIDER_IMAGE = re.compile(r"(?:.*/)?kubeadm-control-plane-controller(?:-\w+)?:(v[^@]+)(?:@.*)?")
+
+
+def commands_of_another_version(successor: Successor) -> Iterator[Finding]:
+    """A script that installs Kubernetes at boot names this version. It is a guess."""
+    config, wanted = successor.kubeadm, numbers_of(successor.version.text())
+    if config is None or not wanted:
+        return
+    for field, script in _scripts(config):
+        for named in _INSTALLED.findall(_COMMENT.sub("", script.text())):
+            if any(one != other for one, other in zip(numbers_of(named), wanted, strict=False)):
+                text = (
+                    f"{field} names Kubernetes v{named}, but {successor.pool} has version "
+                    f"{successor.version.text()}; if it installs Kubernetes, change the version there too"
+                )
+                yield Finding(Level.WARNING, config, script, text)
+                return
+
+
+def _scripts(config: Part) -> Iterator[tuple[str, Node]]:
+    for index, command in enumerate(config.spec.items("preKubeadmCommands")):
+        yield f"preKubeadmCommands[{index}]", command
+    for index, file in enumerate(config.spec.items("files")):
+        if content := file.at("content"):
+            yield f"files[{index}]", content
+
+
+def provider_too_old(successor: Successor) -> Iterator[Finding]:
+    """The provider creates the ClusterRoleBinding that the new version needs. It may have been created by hand."""
+    before, version = successor.before, successor.version.text()
+    provider = numbers_of(successor.kubeadm_provider)
+    if not (before and successor.is_control_plane and successor.bootstrap_kind == "KubeadmConfig"):
+        return
+    if needs_binding(before.version.text(), version) and _has_reached(provider, _CREATES_BINDING) is False:
+        series = max((provider[0], provider[1]), min(_CREATES_BINDING))
+        text = (
+            f"the rollout to {version} gets stuck under Cluster API v{'.'.join(map(str, provider))}, which does not "
+            "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
+            f"provider to v{series[0]}.{series[1]}.{_CREATES_BINDING[series]} or later, or create that binding"
+        )
+        yield Finding(Level.WARNING, successor.pool, successor.version, text)
+
+
+def needs_binding(was: str, wanted: str) -> bool:
+    """Return whether this upgrade is the first that needs the ClusterRoleBinding."""
+    return [_has_reached(numbers_of(each), _NEEDS_BINDING) for each in (was, wanted)] == [False, True]
+
+
+def provider_release(images: Iterable[str], pinned: Iterable[str] = ()) -> str:
+    """Return the provider's release by the images of some Deployments; empty unless there is exactly one."""
+    found = {*pinned, *(match[1] for each in images if (match := _PROVIDER_IMAGE.fullmatch(each)))} - {""}
+    return found.pop() if len(found) == 1 else ""
+
+
+def _has_reached(version: tuple[int, ...], first_patches: dict[tuple[int, int], int]) -> bool | None:
+    """Return None if the version is incomplete."""
+    if len(version) < 3:
+        return None
+    series = version[0], version[1]
+    return version[2] >= first_patches[series] if series in first_patches else series > max(first_patches)

@@ -1,0 +1,190 @@
+"""The table of removed flags and feature gates, compared with the real programs of both versions that the lab builds.
+
+Every command line ends with an argument on which the program exits before it listens or connects.
+"""
+
+import re
+import subprocess
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+
+import pytest
+import yaml
+
+from ci.cluster.settings import pins
+from guards.judge.flags import table
+from guards.talos.versions import Minor, minor
+from tests.support.export.fixtures import TOOLS
+
+pytestmark = pytest.mark.thorough
+COMPONENTS = tuple(table.REMOVED_FLAGS)
+HIDDEN = re.compile(r'Mark(?:Deprecated|Hidden)\("([-\w]+)"')
+GoModule = Callable[[str], Path]
+
+
+@cache
+def output(program: Path, *arguments: str) -> str:
+    done = subprocess.run([program, *arguments], capture_output=True, text=True, check=False, timeout=120, env={})
+    return done.stdout + done.stderr
+
+
+@dataclass(frozen=True)
+class Release:
+    folder: Path
+    tag: str
+
+    @property
+    def version(self) -> Minor:
+        found = minor(self.tag)
+        assert found
+        return found
+
+    def reached(self, since: dict[str, Minor]) -> set[str]:
+        return {name for name, version in since.items() if version <= self.version}
+
+    def in_help(self, component: str, pattern: str) -> set[str]:
+        return set(re.findall(pattern, output(self.folder / component, "--help"), re.MULTILINE))
+
+    def listed_flags(self, component: str) -> set[str]:
+        return self.in_help(component, r"^ {2,6}(?:-\w, )?--([\w-]+)")
+
+    def mentioned(self, component: str, names: Iterable[str]) -> set[str]:
+        """Return the names that occur in the program's file. It cannot know the others, which saves starting it."""
+        content = (self.folder / component).read_bytes()
+        return {each for each in names if each.encode() in content}
+
+    def knows_flag(self, component: str, flag: str) -> bool:
+        text = output(self.folder / component, f"--{flag}=1", "--no-such-flag")
+        assert "unknown flag" in text or "invalid argument" in text
+        return f"unknown flag: --{flag}" not in text
+
+    def with_gates(self, component: str, gates: Iterable[str], *more: str) -> str:
+        last = "--config=/dev/null/none" if component == table.KUBELET else "--version"
+        return output(self.folder / component, f"--feature-gates={','.join(sorted(gates))}", *more, last)
+
+    def knows_gate(self, component: str, gate: str) -> bool:
+        return f"unrecognized feature gate: {gate}" not in self.with_gates(component, [f"{gate}=true"])
+
+    def locks(self, gates: set[str], *more: str) -> dict[str, bool]:
+        """Return the values to which the API server has locked any of these gates."""
+        found = {}
+        for value in ("true", "false"):
+            text = self.with_gates(table.API_SERVER, (f"{each}={value}" for each in gates), *more)
+            if unknown := re.search(r"unrecognized feature gate: (\w+)", text):  # the source misnames a few
+                return self.locks(gates - {unknown[1]}, *more)
+            found |= dict(re.findall(r"feature gate (\w+) to \w+, feature is locked to (\w+)", text))
+        return {name: value == "true" for name, value in found.items()}
+
+    def source(self, go_module: GoModule) -> Path:
+        return go_module(f"k8s.io/kubernetes@{self.tag}")
+
+    def gates(self, go_module: GoModule) -> set[str]:
+        """Return the gates of the source. The help omits those that are stable or deprecated."""
+        file = self.source(go_module) / "test/compatibility_lifecycle/reference/versioned_feature_list.yaml"
+        names = self.mentioned(table.API_SERVER, (each["name"] for each in yaml.safe_load(file.read_text())))
+        return names | self.in_help(table.API_SERVER, r"\b([A-Z]\w+)=true\|false") - {"AllAlpha", "AllBeta"}
+
+    def hidden_flags(self, go_module: GoModule) -> set[str]:
+        """Return the flags that the source keeps out of the help, of all components together."""
+        own, staged = self.source(go_module), f"v0.{self.tag.removeprefix('v1.')}"
+        folders = [own / "cmd" / each for each in COMPONENTS] + [own / "pkg/kubeapiserver", own / "pkg/controlplane"]
+        folders += [
+            go_module(f"k8s.io/{each}@{staged}") for each in ("apiserver", "controller-manager", "cloud-provider")
+        ]
+        files = (each for folder in folders for each in folder.glob("**/options/*.go") if "_test" not in each.name)
+        return {word for each in files for word in HIDDEN.findall(each.read_text())}
+
+
+@pytest.fixture
+def current(tool: Callable[[str], str]) -> Release:
+    return Release(Path(tool(table.API_SERVER)).parent, pins()["K8S_VERSION"])
+
+
+@pytest.fixture
+def previous() -> Release:
+    if not all((TOOLS / "previous" / each).exists() for each in COMPONENTS):
+        pytest.skip("the previous Kubernetes version is not built; scripts/test --nodes builds it and runs this test")
+    return Release(TOOLS / "previous", pins()["K8S_PREVIOUS_VERSION"])
+
+
+@pytest.fixture(params=["current", "previous"])
+def release(request: pytest.FixtureRequest) -> Release:
+    found: Release = request.getfixturevalue(request.param)
+    return found
+
+
+def test_the_table_ends_with_the_version_that_the_lab_builds() -> None:
+    assert minor(pins()["K8S_VERSION"]) == table.NEWEST
+
+
+@pytest.mark.parametrize("component", COMPONENTS)
+def test_a_flag_is_unknown_exactly_from_its_version_on(release: Release, component: str) -> None:
+    flags, listed = table.REMOVED_FLAGS[component], release.listed_flags(component)
+    assert "feature-gates" in listed
+    known = {each for each in release.mentioned(component, flags) if release.knows_flag(component, each)}
+    assert known | (listed & flags.keys()) == flags.keys() - release.reached(flags)
+
+
+def test_a_gate_is_unknown_exactly_from_its_version_on(release: Release) -> None:
+    gates = table.REMOVED_GATES
+    known = {each for each in release.mentioned(table.API_SERVER, gates) if release.knows_gate(table.API_SERVER, each)}
+    assert known == gates.keys() - release.reached(gates)
+
+
+@pytest.mark.parametrize("component", COMPONENTS)
+def test_each_component_refuses_a_gate_that_was_just_removed_or_locked(release: Release, component: str) -> None:
+    removed = min(name for name, since in table.REMOVED_GATES.items() if since == release.version)
+    assert not release.knows_gate(component, removed)
+    name, value = min((name, value) for name, (since, value) in table.LOCKED_GATES.items() if since == release.version)
+    assert "is locked to" in release.with_gates(component, [f"{name}={not value}"])
+    assert "is locked to" not in release.with_gates(component, [f"{name}={value}"])
+
+
+@pytest.mark.parametrize("behind", [0, 1], ids=["itself", "emulating the version before"])
+def test_the_locked_gates_are_those_of_the_table(release: Release, behind: int, go_module: GoModule) -> None:
+    version = 1, release.version[1] - behind
+    gates = (release.gates(go_module) | release.reached({k: v[0] for k, v in table.LOCKED_GATES.items()})) - (
+        release.reached(table.REMOVED_GATES)
+    )
+    expected = {
+        name: value for name, (since, value) in table.LOCKED_GATES.items() if name in gates and since <= version
+    }
+    assert release.locks(gates, f"--emulated-version=1.{version[1]}") == expected
+
+
+def test_the_removed_admission_plugins_are_not_offered(release: Release) -> None:
+    words = release.in_help(table.API_SERVER, r"\b([A-Z]\w+)[,.]")
+    assert "NodeRestriction" in words
+    assert words & table.REMOVED_PLUGINS.keys() == table.REMOVED_PLUGINS.keys() - release.reached(table.REMOVED_PLUGINS)
+
+
+def test_no_gate_or_plugin_that_the_newest_version_lost_is_missing(
+    previous: Release, current: Release, go_module: GoModule
+) -> None:
+    candidates = previous.gates(go_module) - current.gates(go_module)
+    lost = {each for each in candidates if previous.knows_gate(table.API_SERVER, each)}
+    lost -= {each for each in lost if current.knows_gate(table.API_SERVER, each)}
+    assert lost == current.reached(table.REMOVED_GATES) - previous.reached(table.REMOVED_GATES)
+    was, now = (
+        {name for line in each.in_help(table.API_SERVER, r"admission plugins: (.*?)\.") for name in line.split(", ")}
+        for each in (previous, current)
+    )
+    assert "NodeRestriction" in was
+    assert was - now <= table.REMOVED_PLUGINS.keys()
+
+
+@pytest.mark.parametrize("component", COMPONENTS)
+def test_no_flag_that_the_newest_version_lost_is_missing(
+    previous: Release, current: Release, component: str, go_module: GoModule
+) -> None:
+    hidden = previous.hidden_flags(go_module)
+    assert hidden
+    candidates = previous.listed_flags(component) | previous.mentioned(component, hidden)
+    unlisted = candidates - current.listed_flags(component)
+    lost = {
+        each for each in unlisted if not current.knows_flag(component, each) and previous.knows_flag(component, each)
+    }
+    flags = table.REMOVED_FLAGS[component]
+    assert lost == current.reached(flags) - previous.reached(flags)

@@ -1,0 +1,29 @@
+"""Find the kubeadm configuration in a template, and the release of the kubeadm provider in a repository."""
+
+from guards.judge.kubeadm import provider_release
+from guards.kube.capi.control_planes.kubeadm import KUBEADM
+from workflows.verify.appliers.model import Applier
+from workflows.verify.objects import Object
+from workflows.verify.rules.references import TEMPLATE
+from workflows.verify.rules.talos_inputs import of_kind
+from workflows.verify.tree import Tree
+from workflows.yamls.located import Node
+
+_OPERATOR = "operator.cluster.x-k8s.io"
+
+
+def configuration(template: Object) -> Node | None:
+    """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
+    if template.is_a(KUBEADM.bootstrap_template):
+        return template.root.at(*TEMPLATE)
+    return template.root.at("spec", "template", *KUBEADM.config_path) if template.is_a(KUBEADM.template) else None
+
+
+def provider(tree: Tree, applier: Applier) -> str:
+    """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
+    deployments = of_kind(tree, applier, "apps", "Deployment")
+    containers = (each for item in deployments for each in item.root.items(*TEMPLATE, "containers"))
+    pins = (each for each in of_kind(tree, applier, _OPERATOR, "ControlPlaneProvider") if each.name == "kubeadm")
+    return provider_release(
+        (each.text("image") for each in containers), (each.root.text("spec", "version") for each in pins)
+    )
