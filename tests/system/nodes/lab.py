@@ -6,6 +6,7 @@ import base64
 import json
 import re
 import shlex
+import shutil
 import ssl
 import subprocess
 import sys
@@ -99,10 +100,11 @@ class Lab:
     def is_self_managed(self) -> bool:
         return bool(self.workload("get", "namespace", self.name, "--ignore-not-found"))
 
-    def install(self, **settings: Any) -> None:
+    def install(self, *, references: bool = False, **settings: Any) -> None:
         """Add these settings to the test cluster's entry in rollout.yaml, export the manifests and apply them."""
         site = nodes.site(self.name)
         site["clusters"][0].update(settings)
+        site |= {"preconditions": {"references": True}} if references else {}
         (self.folder / "rollout.yaml").write_text(yaml.safe_dump(site))
         assert self.shell("capi-rollout export").wait() == 0
         overlay = self.folder / "overlay/management"
@@ -110,6 +112,18 @@ class Lab:
         self.management("wait", "--for=condition=Established", "crd/rolloutpermits.capi-rollout.github.io")
         for each in ("argo-workflows", "capi-rollout"):
             execute("kubectl", f"--kubeconfig={self.management.kubeconfig}", "apply", "-k", str(overlay / each))
+
+    def uninstall(self) -> None:
+        """Undo `install`, and delete the runs with what they stored."""
+        self.management("delete", "workflows", "--all")
+        for each in ("capi-rollout", "argo-workflows"):
+            folder = str(self.folder / "overlay/management" / each)
+            execute(
+                "kubectl", f"--kubeconfig={self.management.kubeconfig}", "delete", "--ignore-not-found", "-k", folder
+            )
+        self.management("delete", f"lease/capi-rollout-{self.name}", "--ignore-not-found")
+        shutil.rmtree(self.folder / "overlay")
+        threading.Event().wait(5)  # the API server enforces deleted policies for up to a second more
 
     def guard(self, storage: str, *lines: str) -> None:
         """Set the gate up as a new user would, with this one `storage` entry and these other lines in rollout.yaml."""
@@ -149,13 +163,19 @@ class Lab:
 
     def upgrade(self, image: str, version: str) -> None:
         """Change the node image and the Kubernetes version of both pools, as one commit would."""
+        machine = self.upgrade_control_plane(image, version)
+        self.management.patch(self.workers, {"spec": {"template": {"spec": machine | {"version": version}}}})
+
+    def upgrade_control_plane(self, image: str, version: str, **more: Object) -> Object:
+        """Change its node image, its version and these other fields at once. Return the reference to the image."""
         template = self.management.get(f"devmachinetemplate/{self.name}")
         template["metadata"] = {"name": f"{self.name}-{version}"}
         template["spec"]["template"]["spec"]["backend"]["docker"]["customImage"] = image
         self.management.apply(template)
         machine = {"infrastructureRef": template["metadata"]}
-        self.management.patch(self.control_plane, {"spec": {"version": version, "machineTemplate": {"spec": machine}}})
-        self.management.patch(self.workers, {"spec": {"template": {"spec": machine | {"version": version}}}})
+        spec = {"version": version, "machineTemplate": {"spec": machine}, **more}
+        self.management.patch(self.control_plane, {"spec": spec})
+        return machine
 
     def is_as_created_from(self, image: str) -> bool:
         """Return whether the cluster has only ever run this node image, and has no gate."""

@@ -9,14 +9,14 @@ from tests.system.cluster.gate.lab import CLUSTER, CP, Lab
 from tests.system.cluster.management import Object
 
 
-def reconfigure(lab: Lab, pool: str) -> None:
+def reconfigure(lab: Lab, pool: str, **fields: object) -> None:
     """Change the kubeadm configuration of a pool, and keep its version."""
-    commands = {"preKubeadmCommands": ["sysctl --system"]}
+    change = fields or {"preKubeadmCommands": ["sysctl --system"]}
     if pool == CP:
-        lab.change(CP, {"kubeadmConfigSpec": commands})
+        lab.change(CP, {"kubeadmConfigSpec": change})
         return
     template = lab.management.get("kubeadmconfigtemplates", f"{CLUSTER}-worker", lab.namespace)
-    template["spec"]["template"]["spec"] |= commands
+    template["spec"]["template"]["spec"] |= change
     _apply_as(lab, template, pool)
     lab.change(pool, {"template": {"spec": {"bootstrap": {"configRef": {"name": pool}}}}})
 

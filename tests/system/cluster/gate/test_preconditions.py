@@ -4,7 +4,9 @@ import json
 
 import pytest
 
+from tests.system.cluster.gate.kubeadm import reconfigure
 from tests.system.cluster.gate.lab import CP, WEB, Lab, NewLab, version
+from tests.system.cluster.gate.layout import KUBEADM
 from tests.system.cluster.gate.test_kubeadm_rollouts import finished_runs, triggered_runs
 
 pytestmark = pytest.mark.cluster("events")
@@ -57,6 +59,16 @@ def test_skipped_minor_version_and_missing_templates_cause_no_machine_removal(ne
     lab.finish(run)
     assert lab.seen.violations() == []
     assert (lab.available(CP, 1), [each.pool for each in lab.seen.departures]) == (3, [CP, CP, CP, WEB])
+
+
+def test_a_removed_kubelet_flag_causes_no_machine_removal(new_lab: NewLab) -> None:
+    """The flag is in the workers' template, which the run must be allowed to read."""
+    lab = new_lab({CP: 1, WEB: 1}, layout=KUBEADM, settings=SETTINGS)
+    flags = [{"name": "pod-infra-container-image", "value": "pause"}]
+    reconfigure(lab, WEB, joinConfiguration={"nodeRegistration": {"kubeletExtraArgs": flags}})
+    lab.finish(lab.submit("workers"), 3, "removed-flag")
+    assert planned(lab) == (3, ["removed-flag"])
+    assert (lab.seen.grants, lab.seen.departures) == ([], [])
 
 
 @pytest.mark.deep
