@@ -142,16 +142,22 @@ def test_each_component_refuses_a_gate_that_was_just_removed_or_locked(release: 
     assert "is locked to" not in release.with_gates(component, [f"{name}={value}"])
 
 
-@pytest.mark.parametrize("behind", [0, 1], ids=["itself", "emulating the version before"])
-def test_the_locked_gates_are_those_of_the_table(release: Release, behind: int, go_module: GoModule) -> None:
-    version = 1, release.version[1] - behind
-    gates = (release.gates(go_module) | release.reached({k: v[0] for k, v in table.LOCKED_GATES.items()})) - (
-        release.reached(table.REMOVED_GATES)
-    )
-    expected = {
-        name: value for name, (since, value) in table.LOCKED_GATES.items() if name in gates and since <= version
-    }
-    assert release.locks(gates, f"--emulated-version=1.{version[1]}") == expected
+def locked_at(version: Minor) -> dict[str, bool]:
+    return {name: value for name, (since, value) in table.LOCKED_GATES.items() if since <= version}
+
+
+def test_the_locked_gates_are_those_of_the_table(release: Release, go_module: GoModule) -> None:
+    removed = release.reached(table.REMOVED_GATES)
+    expected = {name: value for name, value in locked_at(release.version).items() if name not in removed}
+    assert release.locks(release.gates(go_module) | expected.keys()) == expected
+
+
+def test_emulation_lifts_new_locks_and_keeps_the_older_ones(release: Release) -> None:
+    """It need not lift them all: Kubernetes may date a lock back."""
+    before, removed = (1, release.version[1] - 1), release.reached(table.REMOVED_GATES)
+    gates = locked_at(release.version).keys() - removed
+    found = release.locks(gates, f"--emulated-version=1.{before[1]}")
+    assert locked_at(before).keys() - removed <= found.keys() < gates
 
 
 def test_the_removed_admission_plugins_are_not_offered(release: Release) -> None:
