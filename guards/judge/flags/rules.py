@@ -24,9 +24,6 @@ Fault = tuple[Setting, str]
 def removed_flag(successor: Successor) -> Iterator[Finding]:
     """Each component starts with its flags and feature gates."""
     given = components(successor)
-    if successor.bootstrap_kind == "KubeadmConfig" and successor.kubeadm is None:
-        text = "the kubelet's flags and feature gates, because the KubeadmConfigTemplate cannot be read"
-        yield Finding(Level.NOT_CHECKED, successor.pool, successor.pool.spec, text)
     for component in given:
         for setting, what in (*_flags(component), *_plugins(component), *_gates(component)):
             text = (

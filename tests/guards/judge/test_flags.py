@@ -8,12 +8,12 @@ import pytest
 
 from guards.core.outcomes import Status
 from guards.judge.flags.table import NEWEST
-from guards.judge.successor import Successor
+from guards.judge.successor import Means, Successor
 from guards.kube.access import BOOTSTRAP, Kind
 from guards.kube.errors import Forbidden
 from guards.parameters import Scope
 from guards.probes.context import Context
-from guards.probes.successors import evident
+from guards.probes.successors import evident, successor_of
 from tests.guards.judge.kubeadm_pools import arguments, joining, kubeadm, planned, repository
 from tests.guards.judge.pools import found, levels, part, successor, talos
 from tests.support.core.builders import old, parameters, pool, snapshot
@@ -200,7 +200,7 @@ class Denying(Stored):
     [
         (Stored, "v1.35.1", [Status.FAILED]),
         (Stored, f"v1.{NEWEST[1] + 1}.0", [Status.FAILED, Status.SKIPPED]),
-        (Denying, "v1.35.1", [Status.SKIPPED]),
+        (Denying, "v1.35.1", []),
     ],
 )
 def test_a_run_reads_the_kubeadm_template_of_workers(cluster: Any, version: str, statuses: list[Status]) -> None:
@@ -210,5 +210,6 @@ def test_a_run_reads_the_kubeadm_template_of_workers(cluster: Any, version: str,
     deployment["spec"]["template"]["spec"]["bootstrap"] = {"configRef": named}
     objects.append(stored("KubeadmConfigTemplate", "new", spec={"template": {"spec": joining(arguments(PAUSE))}}))
     context = Context(cluster(objects), parameters(enforce="true", preconditions="references"), snapshot(old("w-1")))
-    outcomes = evident(context, pool(Scope.WORKERS, version=version))
-    assert [each.status for each in outcomes if each.rule == "removed-flag"] == statuses
+    own = pool(Scope.WORKERS, version=version)
+    assert (successor_of(context, own, Means()).kubeadm is None) == (cluster is Denying)
+    assert [each.status for each in evident(context, own)] == statuses
