@@ -13,7 +13,7 @@ from tests.support.verify.trees import committed
 from workflows.verify.findings import RULES, Finding
 from workflows.verify.judge import NOBODY, judge
 
-OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image"}
+OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image", "removed-flag", "provider-version"}
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
 OF_A_REMOVAL = {"teardown"}
 """A variant only changes lines. test_teardown.py covers this rule."""
