@@ -31,8 +31,9 @@ WATCHED = frozenset(("api", "lease", "talos", "remediation", "simulator", "signa
 settings.register_profile("patient", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("patient")
 
-# Results must not depend on whether talosctl is on PATH. The tests that need it name it here.
+# Results must not depend on whether talosctl or kustomize is on PATH. The tests that need one set its variable.
 os.environ["CAPI_ROLLOUT_TALOSCTL"] = "off"
+os.environ["CAPI_ROLLOUT_KUSTOMIZE"] = "off"
 # A test must never submit to the Argo Server of whoever runs it.
 os.environ.pop("ARGO_SERVER", None)
 

@@ -22,6 +22,7 @@ from workflows.verify.appliers.model import Applier, Elsewhere, Engine
 from workflows.verify.appliers.places import Places
 from workflows.verify.appliers.unnamed import unnamed
 from workflows.verify.charts import Charts
+from workflows.verify.kustomize import program
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import Object, grouped, objects_in
 from workflows.verify.sources import Sources
@@ -161,13 +162,14 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
     kustomized = _kustomized(sources, paths)
     tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
     restricted = not any(UNRESTRICTED in str(node.value) for node in settings_of(documents, OPTIONS))
+    real = program.installed(top or folder)
     context = Context(
         sources,
         [path for path in paths if charts.of(path) is None],
         files,
         Places(folder, paths, top, remotes),
-        Builder(sources, restricted=restricted),
-        Builder(sources, restricted=False),
+        Builder(sources, restricted=restricted, real=real),
+        Builder(sources, restricted=False, real=real),
         charts,
         tree.written,
         folder,
@@ -275,5 +277,5 @@ def is_component(sources: Sources, folder: str) -> bool:
 def _roots(tree: Tree, context: Context) -> list[str]:
     """Return the folders of the kustomizations that no other kustomization includes."""
     whole = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
-    parts = {part for folder in whole for part in context.builder.build(folder).folders if part != folder}
+    parts = {part for folder in whole for part in context.builder.own(folder).folders if part != folder}
     return [folder for folder in whole if folder not in parts]  # a cycle yields its first folder

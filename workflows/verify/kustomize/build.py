@@ -30,6 +30,8 @@ class Build:
     """All files that the build reads."""
     partial: bool = False
     """Whether the build may lack objects, because some come from sources that `verify` does not read."""
+    remote: bool = False
+    """Whether one of those sources is a URL or another repository."""
     prints: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _added: set[int] = field(default_factory=set, compare=False)
@@ -46,6 +48,7 @@ class Build:
         self.folders |= other.folders
         self.files |= other.files
         self.partial |= other.partial
+        self.remote |= other.remote
 
     def stop(self, place: Place, text: str) -> None:
         own = place.path in self.files and not self.prints

@@ -4,15 +4,16 @@ Only custom resources are modelled, since the rules check nothing else. An unsup
 never ignored.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
 from workflows.verify import kustomization_form
 from workflows.verify.findings import Level
-from workflows.verify.kustomize import generators, limits, transforms
+from workflows.verify.kustomize import fallback, generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.merge import NoFit
+from workflows.verify.kustomize.private_copy import PrivateCopy
 from workflows.verify.kustomize.reader import Reader, contains
 from workflows.verify.objects import Object, objects_in
 from workflows.verify.sources import Sources
@@ -23,12 +24,15 @@ class Builder:
     """A reimplementation of `kustomize build`.
 
     If `restricted`, files must be in or below their kustomization's folder, which is kustomize's default.
+    `real` is the command that takes over a build with errors: empty if none is installed, None if none is wanted.
     """
 
-    def __init__(self, sources: Sources, *, restricted: bool = True) -> None:
+    def __init__(self, sources: Sources, *, restricted: bool = True, real: Sequence[str] | None = None) -> None:
         self.sources = sources
+        self._restricted, self._real = restricted, real
         self._reader = Reader(sources, restricted=restricted)
         self._built: dict[str, Build] = {}
+        self._final: dict[str, Build] = {}
         self._open: list[str] = []
 
     def build(
@@ -39,6 +43,19 @@ class Builder:
 
         `prints` is the shell command with which a user can reproduce the build.
         """
+        if overlay is None and folder in self._final:
+            return self._final[folder]
+        build = self.own(folder, overlay, content, prints)
+        content = content or self.sources.kustomization(folder)
+        if self._real is not None and content is not None:
+            copy = PrivateCopy(self.sources, restricted=self._restricted)
+            build = fallback.rebuilt(build, _with(content, overlay or {}), copy, self._real)
+        if overlay is None:
+            self._final[folder] = build
+        return build
+
+    def own(self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = "") -> Build:
+        """Build like `build`, but never with the real kustomize."""
         alone = overlay is None
         if alone and folder in self._built:
             return self._built[folder]
@@ -109,7 +126,7 @@ class Builder:
     def _base(self, path: str, entry: Node, build: Build) -> list[Object]:
         if not self._folder(path, entry, build):
             return []
-        build.add(part := self.build(path))
+        build.add(part := self.own(path))
         return part.objects
 
     def _component(self, folder: str, entry: Node, build: Build) -> None:

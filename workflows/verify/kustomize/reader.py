@@ -31,7 +31,8 @@ class Reader:
         if not text:
             build.stop(entry.place, "an entry is empty, expected a path")
             return None
-        if "://" in text or "?ref=" in text or text.startswith(REMOTE):
+        if is_remote(text):
+            build.remote = True
             build.unread(entry.place, f"{text} is not on this disk; its objects are not verified", Level.WARNING)
             return None
         return os.path.normpath(f"{folder}/{text}") if not text.startswith("/") else text
@@ -84,7 +85,7 @@ class Reader:
 
     def patch_documents(self, folder: str, entry: Node, build: Build) -> list[Node]:
         whole = bool(entry.entries())
-        inline, path = (entry.at("patch"), entry.at("path")) if whole else (entry if _is_inline(entry) else None, entry)
+        inline, path = (entry.at("patch"), entry.at("path")) if whole else (entry if is_inline(entry) else None, entry)
         if whole and bool(inline) is bool(path):
             build.stop(
                 entry.place,
@@ -114,6 +115,10 @@ class Reader:
         return documents
 
 
+def is_remote(entry: str) -> bool:
+    return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE)
+
+
 def _is_url(file: str, entry: Node, build: Build, level: Level) -> bool:
     """Return whether the file is a URL, and if so record a finding that `verify` does not read it. kustomize would
     download it.
@@ -123,7 +128,7 @@ def _is_url(file: str, entry: Node, build: Build, level: Level) -> bool:
     return remote
 
 
-def _is_inline(entry: Node) -> bool:
+def is_inline(entry: Node) -> bool:
     return entry.block or "\n" in str(entry.value)
 
 

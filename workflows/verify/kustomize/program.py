@@ -1,0 +1,73 @@
+"""Find the installed `kustomize` or `kubectl`, and run it on a private copy."""
+
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from workflows.verify.files import within
+
+SWITCH = "CAPI_ROLLOUT_KUSTOMIZE"
+"""The environment variable that, if `off`, leaves every build to `Builder`."""
+PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}
+"""The subcommand of each program, in order of preference."""
+SECONDS = 60
+MOST = 64 * 2**20
+"""The maximum size of one build's output, in bytes."""
+
+
+class Failed(Exception):
+    """Raised if the program produces no output that can be verified. The message gives the reason."""
+
+
+def installed(top: str) -> Sequence[str] | None:
+    """Return the command that builds a folder: empty if there is none, None if it is turned off.
+
+    A program that the tree in `top` could have supplied is never chosen.
+    """
+    if os.environ.get(SWITCH) == "off":
+        return None
+    tree = os.path.realpath(top)
+    folders = [each for each in os.get_exec_path() if os.path.isabs(each) and not within(os.path.realpath(each), tree)]
+    for name, verb in PROGRAMS.items():
+        for found in filter(None, (shutil.which(name, path=each) for each in folders)):
+            if os.path.isabs(found) and not within(os.path.realpath(found), tree):
+                return found, verb
+    return ()
+
+
+def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
+    """Write the files to a temporary folder, and return what the command prints for `folder`. Raises Failed.
+
+    Its error output is dropped, because it may quote a Secret.
+    """
+    name = os.path.basename(command[0])
+    with tempfile.TemporaryDirectory(prefix="capi-rollout-") as scratch, tempfile.TemporaryFile() as output:
+        # Some kubectl wrappers ask the API server for its version, by default on localhost. An invalid file stops that.
+        for path, text in {**texts, "kubeconfig": "["}.items():
+            Path(scratch, path).parent.mkdir(exist_ok=True)
+            Path(scratch, path).write_bytes(text.encode(errors="replace"))
+        own = {"PATH": f"{scratch}/none", "HOME": scratch, "KUBECONFIG": f"{scratch}/kubeconfig"}
+        try:
+            code = subprocess.call(  # noqa: S603
+                (*command, f"./{folder}"),
+                cwd=scratch,
+                env=own,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=subprocess.DEVNULL,
+                timeout=SECONDS,
+            )
+        except subprocess.TimeoutExpired as error:
+            raise Failed(f"{name} takes longer than {SECONDS} s") from error
+        except OSError as error:
+            raise Failed(f"{command[0]} cannot be started ({error.strerror})") from error
+        if code:
+            raise Failed(f"{name} fails on it too, with exit code {code}")
+        output.seek(0)
+        printed = output.read(MOST + 1)
+    if len(printed) > MOST:
+        raise Failed(f"{name} prints more than {MOST:,} bytes")
+    return printed.decode(errors="replace")
