@@ -3,7 +3,7 @@ description: Would a rollout without a spare machine work as it is written in th
 branding: {icon: server, color: blue}
 inputs:
   path:
-    description: Folder to verify, best the root of the repository.
+    description: Folder to verify, best the root of the repository. Replacements need kustomize or kubectl on PATH.
     default: "."
   since:
     description: Commit that the change is compared with; it has to be fetched. By default the branch a pull request goes to.

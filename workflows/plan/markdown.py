@@ -7,6 +7,7 @@ from guards.shared.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.screen import MARKS
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.repeats import shown
 from workflows.plan.screen import about, about_removal, headline, nothing, plans_of, time_of, title, versions_of
 
 MARKUP = re.compile(r"([\\`*_\[\]<>|~])")
@@ -21,7 +22,7 @@ def markdown(found: Plan | Commits) -> Iterator[str]:
             yield from (_plain(facts), "")
         if rows := (*map(_row, plan.pools), *map(_removal, plan.removals)):
             yield from ("| pool | machines | because |", "|---|---|---|", *rows, "")
-    for insight in found.insights:
+    for insight in shown(found):
         yield from _insight(insight)
 
 

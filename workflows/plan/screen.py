@@ -12,6 +12,7 @@ from guards.shared.text import printable
 from workflows.live.screen import Styled, insight_lines
 from workflows.live.screen import about as duration
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.repeats import shown
 
 
 def screen(found: Plan | Commits, width: int) -> Iterator[Styled]:
@@ -30,7 +31,7 @@ def _blocks(found: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
         yield from (_pool(pool, width) for pool in plan.pools)
         yield from (_removal(removal, width) for removal in plan.removals)
     now = found.looked_at if isinstance(found, Plan) else None
-    yield from (insight_lines(insight, now, width) for insight in found.insights)
+    yield from (insight_lines(insight, now, width) for insight in shown(found))
 
 
 def plans_of(found: Plan | Commits) -> tuple[Plan, ...]:

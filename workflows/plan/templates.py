@@ -10,9 +10,9 @@ from guards.kube.access import CLUSTER
 from guards.shared.preconditions import how_to_waive, is_waived
 from workflows.plan.changes import Place, place_of
 from workflows.plan.enforced import names_in
-from workflows.plan.unread import is_incomplete
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level, finding
+from workflows.verify.inputs import is_incomplete
 from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.changes import both

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from workflows.verify.commits import Commit
-from workflows.verify.files import Files, Without, Worktree
+from workflows.verify.files import Files, Without, Worktree, below, is_read
 from workflows.verify.git import Repository
 from workflows.verify.settings import excluded
 from workflows.verify.sources import IsSame, Sources
@@ -32,6 +32,19 @@ def two_trees(folder: str, commits: str, helm: str | None = None) -> Iterator[tu
         yield load(later, folder, repository.top, remotes, helm), load(earlier, folder, repository.top, remotes, helm)
     finally:
         repository.close()
+
+
+def uncommitted(folder: str, commits: str, after: Tree) -> list[str]:
+    """Return the manifests that differ in the working tree, if the range ends at HEAD and so leaves them out."""
+    _, dots, until = commits.partition("..")
+    repository = Repository(folder)
+    if not dots or repository.commit(until.removeprefix(".") or "HEAD") != repository.commit("HEAD"):
+        return []
+    known = {repository.inside(path) for path in (*after.paths, *after.templates, *after.used)}
+    on_disk = Sources(Worktree(repository.top))
+    names = below(repository.inside(folder), sorted(repository.changed("HEAD") | repository.untracked()))
+    known |= {each for each in names if is_read(each) and on_disk.is_manifest(f"{repository.top}/{each}")}
+    return [each for each in names if each in known]
 
 
 def _files(repository: Repository, commits: str) -> tuple[Files, Files, IsSame]:

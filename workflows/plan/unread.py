@@ -3,25 +3,21 @@
 After such a change, `plan` never claims that no machine is replaced.
 """
 
-import re
-from collections.abc import Iterator
-from fnmatch import fnmatchcase
+from collections.abc import Container, Iterator
 from itertools import islice
 from typing import Any
 
 from guards.kube.access import CLUSTER
 from workflows.plan.changes import Place, is_comparable, place_of
-from workflows.verify.appliers.model import Applier
-from workflows.verify.files import below
 from workflows.verify.findings import Finding, Level, warning
-from workflows.verify.objects import Object
-from workflows.verify.rules import topology
+from workflows.verify.inputs import content_of, inputs_of, is_incomplete
+from workflows.verify.rules import appliers, topology
 from workflows.verify.rules.appliers import OTHERS
 from workflows.verify.rules.changes import both, diff, differences
 from workflows.verify.rules.class_changes import Seen
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import referred, templates_of
-from workflows.verify.tree import PLACEHOLDER, Tree, name_of
+from workflows.verify.tree import PLACEHOLDER, Tree
 from workflows.yamls.located import Node
 
 _HOLDS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/hold-upgrade-sequence")
@@ -29,9 +25,6 @@ _HOLDS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/
 
 Removing one starts that upgrade.
 """
-_VALUES = (".yaml", ".yml", ".json")
-_ROOT = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
-_VARIABLE = re.compile(r"\{\{.*?\}\}")
 
 
 def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Place, Finding]]:
@@ -68,6 +61,17 @@ def unapplied(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
         for field, place in islice(differences(item, old), 1) if is_real else ():
             text = f"{field} has changed, but nothing in this tree applies it; applying it may replace machines"
             yield place_of(after, (applier, item)), warning("unread", item, place, text)
+
+
+def unlisted(after: Tree, before: Tree) -> list[Finding]:
+    """Yield a warning for each new or changed Cluster or pool in a file that no kustomization lists."""
+    specs = {(item.path, item.key): _plain(item.root, "spec") for item in before.written if has_machines(item)}
+    changed = {
+        item.root.place
+        for item in after.written
+        if has_machines(item) and specs.get((item.path, item.key)) != _plain(item.root, "spec")
+    }
+    return [found for found in appliers.unlisted(after) if found.place in changed]
 
 
 def _inputs(seen: Seen) -> dict[str, Any]:
@@ -107,23 +111,15 @@ def _plain(node: Node, *path: str) -> Any:
     return found.plain() if found else None
 
 
-def is_incomplete(tree: Tree, applier: Applier) -> bool:
-    """Return whether an Argo CD Application or Flux Kustomization may apply manifests that could not be read, such as
-    from charts, plugins, remote bases or other repositories.
-    """
-    is_elsewhere = any(each.by is applier.by for each in tree.elsewhere)
-    return is_elsewhere or any(each.rule == "unread" for each in applier.problems)
-
-
 def has_unread_sources(tree: Tree) -> bool:
     return bool(_others(tree)) or any(is_incomplete(tree, each) for each in tree.subjects)
 
 
-def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
+def unread_sources(after: Tree, before: Tree, relevant: Container[str]) -> Iterator[str]:
     """Yield the name of each GitOps source, such as an Argo CD Application, whose changes `plan` cannot evaluate.
 
     This applies to a source that could not be read completely and that the commits may have changed. `before` and
-    `after` are the repository before and after the commits.
+    `after` are the repository before and after the commits. A build error counts only if its source is `relevant`.
     """
     later = {applier.identity: applier for applier in after.appliers}
     incomplete = {applier.identity: applier for applier in after.subjects if is_incomplete(after, applier)}
@@ -132,9 +128,9 @@ def unread_sources(after: Tree, before: Tree) -> Iterator[str]:
             yield applier.label
     for old in before.subjects:
         is_broken = old.identity != "folder" and any(each.level is Level.ERROR for each in old.problems)
-        if old.identity in incomplete or is_incomplete(before, old) or is_broken:
+        if old.identity in incomplete or is_incomplete(before, old) or (is_broken and old.label in relevant):
             new = later.get(old.identity)
-            if new is None or _content(after, new) != _content(before, old):
+            if new is None or content_of(after, new) != content_of(before, old):
                 yield old.label
     others = _others(after)
     yield from (name for name, content in _others(before).items() if others.get(name) != content)
@@ -147,37 +143,4 @@ def _others(tree: Tree) -> dict[str, Any]:
     the content that it refers to. `plan` can only detect that they changed.
     """
     found = (item for _, item in tree.judged if (item.group, item.kind) in OTHERS)
-    return {str(item): _inputs_of(tree, item) for item in found}
-
-
-def _content(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
-    by = applier.by
-    charts = tree.charts.folders - tree.charts.used if by is None else {build.folder for build in applier.builds}
-    inside = (path for chart in charts & tree.charts.folders for path in below(chart, [*tree.templates, *tree.paths]))
-    return by and _inputs_of(tree, by), {path: tree.sources.text(path) for path in {*applier.files, *inside}}
-
-
-def _inputs_of(tree: Tree, by: Object) -> tuple[Any, set[str], dict[str, str | None]]:
-    """Return the inputs of a GitOps object such as an Argo CD Application.
-
-    The result has three parts: its spec, the contents of the objects that it references, and the text of the values
-    files that it references.
-    """
-    nodes = list(_nodes(by.root.at("spec") or by.root))
-    named = (each for node in nodes if node.text("kind") for each in _named(tree, node))
-    patterns = {_VARIABLE.sub("*", _ROOT.sub("", node.text())) for node in nodes if node.text().endswith(_VALUES)}
-    paths = (path for pattern in patterns for path in tree.paths if fnmatchcase(f"/{path}", f"*/{pattern}"))
-    return _plain(by.root, "spec"), set(named), {path: tree.sources.text(path) for path in paths}
-
-
-def _named(tree: Tree, reference: Node) -> Iterator[str]:
-    for applier in tree.subjects[:1]:
-        for _, item in tree.around(applier, name_of).get(reference.text("name"), []):
-            if item.kind == reference.text("kind"):
-                yield repr([_plain(item.root, key) for key in ("spec", "data", "stringData")])
-
-
-def _nodes(node: Node) -> Iterator[Node]:
-    yield node
-    for child in (*node.entries().values(), *node.items()):
-        yield from _nodes(child)
+    return {str(item): inputs_of(tree, item) for item in found}

@@ -45,7 +45,7 @@ def verify(
 ) -> None:
     """Validate a GitOps repository: sync order, rollout strategies, references, locking, triggers, Secrets and changes.
 
-    Works offline. Runs git, talosctl if it is on PATH, and helm with --helm. Findings name the file and line.
+    Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
     from workflows.verify.deadline import SECONDS, at_most

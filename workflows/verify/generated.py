@@ -3,7 +3,7 @@
 import os
 from collections.abc import Iterable
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from pathlib import PurePath
 
 from workflows.verify import shell
@@ -16,21 +16,25 @@ CONFIG_FILE = "rollout.yaml"
 
 def at_the_source(found: Iterable[Finding], sources: Sources) -> list[Finding]:
     """Return the findings. Those that would open a generated file open the config file and export it instead."""
-
-    @cache
-    def is_generated(path: str) -> bool:
-        return (sources.text(path) or "").startswith((HEADER.rstrip(), EARLIER_HEADER.rstrip()))
-
+    generated = cache(partial(is_generated, sources))
     return [
         replace(each, next=_edit_and_export(each.place.path))
-        if each.next == edit(each.place) and is_generated(each.place.path)
+        if each.next == edit(each.place) and generated(each.place.path)
         else each
         for each in found
     ]
 
 
+def is_generated(sources: Sources, path: str) -> bool:
+    return (sources.text(path) or "").startswith((HEADER.rstrip(), EARLIER_HEADER.rstrip()))
+
+
 def _edit_and_export(generated: str) -> str:
     """Use the nearest config file above the generated one, or else that of the current folder."""
     above = (os.path.relpath(each / CONFIG_FILE) for each in PurePath(os.path.abspath(generated)).parents)
-    file = shell.path(next(filter(os.path.isfile, above), CONFIG_FILE))
-    return f"${{EDITOR:-vi}} {file} && capi-rollout export{'' if file == CONFIG_FILE else f' --site {file}'}"
+    file = next(filter(os.path.isfile, above), CONFIG_FILE)
+    return f"${{EDITOR:-vi}} {shell.path(file)} && {export_of(file)}"
+
+
+def export_of(config_file: str) -> str:
+    return "capi-rollout export" + ("" if config_file == CONFIG_FILE else f" --site {shell.path(config_file)}")

@@ -137,9 +137,9 @@ class Repository:
         listed = git(self.top, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z")
         return {name.removesuffix("/") for name in listed.split("\0")}
 
-    def has_new(self) -> bool:
-        """Return whether there are untracked files."""
-        return bool(git(self.top, "ls-files", "--others", "--exclude-standard"))
+    def untracked(self) -> set[str]:
+        """Return the files that git neither tracks nor ignores."""
+        return set(git(self.top, "ls-files", "--others", "--exclude-standard", "-z").split("\0")) - {""}
 
     def remotes(self) -> set[str]:
         """Return the URLs of the repository's remotes."""

@@ -28,6 +28,7 @@ from workflows.verify.rules import (
     secrets,
     successors,
     teardown,
+    uncovered,
     waves,
 )
 from workflows.verify.settings import excluded
@@ -68,7 +69,7 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     groups.misspelt,
     broken,
 )
-OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.unlisted)
+OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.unlisted, uncovered.misnamed)
 """The rules that check each file as it is written, whether or not an Argo CD Application or Flux Kustomization applies
 it.
 """
@@ -146,7 +147,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
     unseen, fetch, same = "", "", False
     try:
         commit = Commit(repository or Repository(folder), options.since)
-        same = not commit.changed and not commit.repository.has_new()
+        same = not commit.changed and not commit.repository.untracked()
         found += () if same else _changed(tree, commit, patterns, options)
     except NoCommit as error:
         unseen, fetch = str(error), error.fetch

@@ -17,6 +17,8 @@ OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image", "re
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
 OF_A_REMOVAL = {"teardown"}
 """A variant only changes lines. test_teardown.py covers this rule."""
+OF_THE_CONFIG_FILE = {"cluster-name"}
+"""The layouts have none. test_uncovered.py covers this rule."""
 
 
 def twins() -> Iterator[ParameterSet]:
@@ -60,7 +62,9 @@ def test_unchanged_manifests_give_no_immutable_field_or_parallel_rollout_finding
 
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_each_example_repository_has_a_broken_variant_for_every_verify_rule(name: str) -> None:
-    assert {twin.partition(".")[0] for twin in LAYOUTS[name].twins} == RULES.keys() - OF_ANY_LAYOUT - OF_A_REMOVAL
+    assert {
+        twin.partition(".")[0] for twin in LAYOUTS[name].twins
+    } == RULES.keys() - OF_ANY_LAYOUT - OF_A_REMOVAL - OF_THE_CONFIG_FILE
 
 
 EDIT = "${EDITOR:-vi} +"

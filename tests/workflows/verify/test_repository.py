@@ -88,8 +88,8 @@ def test_file_counts_as_part_of_the_repository_unless_git_ignores_it(
     assert [known.holds(path) for path in paths] == [True, True, True, False, False, False]
     assert [known.holds_open(path) for path in paths] == [True, True, True, False, False, False]
     assert [known.inside(path) for path in ("..", ".", "../../vendored/x")] == [".", "lab", "../vendored/x"]
-    assert known.has_new()
-    assert not opened(tree.parent / "vendored").has_new()
+    assert known.untracked()
+    assert not opened(tree.parent / "vendored").untracked()
 
 
 def test_listing_the_git_remote_urls_skips_a_remote_that_has_no_url(opened: Opened, tmp_path: Path) -> None:

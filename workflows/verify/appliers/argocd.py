@@ -73,7 +73,7 @@ def _sources(spec: Node) -> list[Node]:
 def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | None:
     url, path = source.text("repoURL"), source.text("path")
     if chart := source.at("chart"):
-        context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _manifests(item)))
+        context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _manifests(item), is_chart=True))
         return None
     if not path:
         return None  # a `ref` source, used only for values files

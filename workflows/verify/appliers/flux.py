@@ -168,7 +168,7 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
     applier = Applier(f"HelmRelease {item.name}", Engine.HELM, [], item, namespace, _kubeconfig(item))
     if folder is None or folder not in context.charts.folders:
         what = f"chart {chart.text('chart') or chart.text('name')}"
-        context.elsewhere.append(Elsewhere(item, what, chart, _rendered(item)))
+        context.elsewhere.append(Elsewhere(item, what, chart, _rendered(item), is_chart=True))
         return applier
     context.charts.used.add(folder)
     build = context.charts.build(folder, _release(item, namespace, chart, around, context))

@@ -140,3 +140,4 @@ class Elsewhere:
     what: str
     at: Node
     next: str = field(default="")
+    is_chart: bool = False

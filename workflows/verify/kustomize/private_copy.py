@@ -140,11 +140,9 @@ class _Folder:
         return rewrite(config)
 
     def _keyed(self, entry: Node) -> str:
-        """Rewrite a generator's `KEY=FILE` or `FILE`. The content of a binary file is left out."""
+        """Rewrite a generator's `KEY=FILE` or `FILE`."""
         key, _, file = entry.text().rpartition("=")
-        path = self._path(Node(file, entry.place))
-        text = "" if self._is_allowed(path) and self._sources.text(path) == "" else self._allowed(path)
-        return f"{key or os.path.basename(file)}={self._kept(text)}"
+        return f"{key or os.path.basename(file)}={self._file(Node(file, entry.place))}"
 
     def _files(self, entries: Node) -> list[Any]:
         return _each(self._file)(entries)
@@ -158,11 +156,8 @@ class _Folder:
             raise NotCopied(f"{_where(entry)} names no file of this tree")
         return os.path.normpath(f"{self._folder}/{text}")
 
-    def _is_allowed(self, path: str) -> bool:
-        return not self._copy.restricted or contains(os.path.realpath(self._folder), os.path.realpath(path))
-
     def _allowed(self, path: str) -> str:
-        if not self._is_allowed(path):
+        if self._copy.restricted and not contains(os.path.realpath(self._folder), os.path.realpath(path)):
             raise NotCopied(f"{path} is not in or below {self._folder}")
         return self._text(path)
 

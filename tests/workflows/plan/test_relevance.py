@@ -1,0 +1,157 @@
+"""`plan --git` reports only what can affect a Cluster API object, and fits on a screen."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.plan.removals import Manifests, compare, outputs
+from tests.support.verify.trees import CLUSTER, application, committed, flux, newer, written
+from workflows.plan.document import Commits, of_files
+from workflows.plan.files import read
+from workflows.plan.screen import screen
+
+TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab") + flux("web", "web"), "web/a.yaml": ""}
+BUMP = newer("workers")
+CHARTS = "helmCharts: [{name: web, version: 1.0.0, valuesFile: ../values/web.yaml}]\n"
+SETTINGS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\n"
+OTHERS = {
+    "chart": {"web/kustomization.yaml": CHARTS},
+    "remote base": {"web/kustomization.yaml": "resources: ['git@git.example.org:web.git']\n"},
+    "missing file": {"web/kustomization.yaml": "resources: [gone.yaml]\n"},
+    "not YAML": {"web/a.yaml": "a: ["},
+    "local chart": {"c/Chart.yaml": "name: c", "c/templates/a.yaml": SETTINGS, "app.yaml": application("c", "path: c")},
+}
+
+
+def rules(plan: Commits) -> list[tuple[str, str]]:
+    return [
+        (each.rule, str(each.level))
+        for each in plan.insights
+        if each.rule in ("build", "unread", "not-yaml", "unlisted")
+    ]
+
+
+@pytest.mark.parametrize("case", OTHERS)
+def test_problem_of_another_application_is_one_note_and_no_finding(case: str, tmp_path: Path) -> None:
+    clean, files = compare(tmp_path / "a", TREE, BUMP), compare(tmp_path / "b", TREE | OTHERS[case], BUMP)
+    assert of_files(files) == of_files(clean)
+    assert (of_files(files).exit, len(files.notes)) == (0, len(clean.notes) + 1)
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_breaking_or_fixing_another_application_replaces_no_machine(reverse: bool, tmp_path: Path) -> None:
+    texts = [{"web/kustomization.yaml": f"resources: [{name}]\n"} for name in ("a.yaml", "gone.yaml")]
+    plan = of_files(compare(tmp_path, TREE | texts[reverse], texts[not reverse]))
+    assert (plan.exit, plan.unread, plan.insights) == (0, (), ())
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"web/kustomization.yaml": CHARTS.replace("1.0.0", "2.0.0")},
+        {"values/web.yaml": "replicas: 2\n"},
+        {"web/charts/web/values.yaml": "replicas: 2\n"},
+    ],
+)
+def test_changed_chart_or_values_of_any_application_cannot_be_evaluated(change: Manifests, tmp_path: Path) -> None:
+    plan = of_files(compare(tmp_path, TREE | OTHERS["chart"] | {"values/web.yaml": "replicas: 1\n"}, change))
+    assert (plan.unread, rules(plan)) == (("Kustomization web",), [("unread", "warning")])
+
+
+def test_many_changed_charts_get_one_warning(tmp_path: Path) -> None:
+    charts = {f"{name}/kustomization.yaml": CHARTS for name in "abc"} | {
+        "more.yaml": "".join(flux(name, name) for name in "abc")
+    }
+    plan = of_files(compare(tmp_path, TREE | charts, {"values/web.yaml": "replicas: 2\n"}))
+    assert (len(plan.unread), rules(plan)) == (3, [("unread", "warning")])
+
+
+BROKEN = {"web/kustomization.yaml": "resources: [a.yaml, gone.yaml]"}
+VARIABLES = flux("lab", "lab", ", postBuild: {substituteFrom: [{kind: ConfigMap, name: settings}]}") + flux(
+    "web", "web"
+)
+
+
+@pytest.mark.parametrize(
+    ("more", "expected"),
+    [
+        ({"lab/kustomization.yaml": "resources: [all.yaml, gone.yaml]"}, ("build", "error")),
+        ({"lab/more.yaml": "a: ["}, ("not-yaml", "error")),
+        ({"web/a.yaml": "apiVersion: cluster.x-k8s.io/v1beta2\nkind: ["}, ("not-yaml", "error")),
+        ({"web/a.yaml": "kind: Application\nspec: ["}, ("not-yaml", "error")),
+        ({"by.yaml": flux("web", "web"), "web/a.yaml": flux("lab", "lab"), **BROKEN}, ("build", "error")),
+        ({"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}, ("build", "error")),
+        ({"web/a.yaml": SETTINGS.replace("settings", "capi-rollout"), **BROKEN}, ("build", "error")),
+        (OTHERS["local chart"] | {"c/templates/a.yaml": CLUSTER}, ("unread", "warning")),
+    ],
+)  # fmt: skip
+def test_problem_that_can_affect_a_cluster_is_reported_although_it_is_old(
+    more: Manifests, expected: object, tmp_path: Path
+) -> None:
+    assert rules(of_files(compare(tmp_path, TREE | more, {"other.yaml": "a: 1\n"}))) == [expected]
+
+
+def test_in_plain_folders_only_a_file_that_had_a_cluster_must_parse(tmp_path: Path) -> None:
+    before = {"lab/all.yaml": CLUSTER, "notes.yaml": "a: 1"}
+    assert rules(of_files(compare(tmp_path / "a", before, {"notes.yaml": "a: ["}))) == []
+    assert rules(of_files(compare(tmp_path / "b", before, {"lab/all.yaml": "a: ["}))) == [("not-yaml", "error")]
+
+
+def test_kustomization_that_loses_its_cluster_to_a_typo_is_still_relevant(tmp_path: Path) -> None:
+    before = TREE | {"lab/kustomization.yaml": "resources: [all.yaml]\n"}
+    assert ("build", "error") in rules(
+        of_files(compare(tmp_path, before, {"lab/kustomization.yaml": "resources: [al.yaml]\n"}))
+    )
+
+
+@pytest.mark.parametrize(("listed", "more"), [("a.yaml", []), ("gone.yaml", [("build", "error")])])
+def test_changed_pool_that_no_kustomization_lists_cannot_be_evaluated(
+    listed: str, more: list[object], tmp_path: Path
+) -> None:
+    south = CLUSTER.replace("homelab", "south")
+    before = TREE | {"web/kustomization.yaml": f"resources: [{listed}]\n", "web/south.yaml": south}
+    plan = of_files(compare(tmp_path, before, {"web/south.yaml": south.replace("replicas: 4", "replicas: 1")}))
+    assert "MachineDeployment default/south-workers" in plan.unread
+    assert rules(plan) == [*more, ("unlisted", "warning")]
+
+
+def test_rule_with_many_findings_is_shown_once_and_json_has_them_all(tmp_path: Path) -> None:
+    pool = next(
+        each
+        for each in CLUSTER.split("---\n")
+        if "name: homelab-workers\n" in each and "\nkind: MachineDeployment" in each
+    )
+    pools = "".join(f"---\n{pool}".replace("name: homelab-workers\n", f"name: pool-{n}\n", 1) for n in range(5))
+    surging = pools.replace('"0%"', "1")
+    plan = of_files(
+        compare(tmp_path, TREE | {"lab/more.yaml": surging}, {"lab/more.yaml": surging.replace("v1.36.1", "v1.36.0")})
+    )
+    text, markdown, as_json = outputs(plan)
+    assert [each.count("max-surge") for each in (text, markdown, as_json)] == [1, 1, 5]
+
+
+def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> None:
+    names = [f"app{number}" for number in range(25)]
+    apps = {f"{name}/kustomization.yaml": CHARTS for name in names} | {
+        "apps.yaml": "".join(flux(name, name) for name in names)
+    }
+    files = compare(tmp_path, TREE | apps, BUMP)
+    assert len([*screen(of_files(files), 100), *files.notes]) <= 24
+
+
+@pytest.mark.parametrize(
+    ("commits", "edit", "named"),
+    [
+        ("HEAD..", BUMP, True),
+        ("HEAD~..HEAD", {"lab/new.yaml": SETTINGS}, True),
+        ("HEAD~..", {"plan.json": "", "README.md": "text"}, False),
+        ("HEAD~..HEAD~", BUMP, False),
+        ("HEAD", BUMP, False),
+    ],
+)
+def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
+    commits: str, edit: Manifests, named: bool, tmp_path: Path
+) -> None:
+    committed(written(committed(written(tmp_path, TREE)), {"other.yaml": "a: 1\n"}))
+    notes = read(str(written(tmp_path, edit)), commits).notes
+    assert any(path in note for note in notes for path in edit) is named

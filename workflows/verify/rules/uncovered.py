@@ -1,0 +1,95 @@
+"""Detect a misspelt cluster name or namespace in the config file, which leaves the real cluster without a gate."""
+
+import os
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from guards.core.wording import few
+from guards.kube.access import CLUSTER
+from workflows.verify.appliers.model import Applier
+from workflows.verify.files import Without
+from workflows.verify.findings import Finding, Level, edit, finding, warning
+from workflows.verify.generated import CONFIG_FILE, export_of, is_generated
+from workflows.verify.inputs import content_of, inputs_of, is_incomplete
+from workflows.verify.objects import same_namespace
+from workflows.verify.rules.appliers import OTHERS
+from workflows.verify.rules.pairs import cluster_name
+from workflows.verify.tree import PLACEHOLDER, Tree
+from workflows.yamls.located import Node
+
+
+class Named(NamedTuple):
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return "/".join(filter(None, self))
+
+    def may_be(self, other: "Named") -> bool:
+        return self.name == other.name and same_namespace(self.namespace, other.namespace)
+
+
+def misnamed(tree: Tree) -> Iterator[Finding]:
+    """Yield a finding for each entry whose cluster the tree lacks, if the tree applies a cluster that has no entry."""
+    entries = dict(_entries(tree))
+    if not entries:
+        return
+    there = dict(sorted(_clusters(tree)))  # an applied one sorts last
+    uncovered = [each for each, applied in there.items() if applied and not any(map(each.may_be, entries))]
+    for wanted, entry in entries.items() if uncovered else ():
+        if any(map(wanted.may_be, there)):
+            continue
+        key = "namespace" if any(each.name == wanted.name for each in uncovered) else "name"
+        place = entry.nearest(key)[0].place
+        text = (
+            f"is not in this tree, and no entry names {few(list(map(str, uncovered)))}, which therefore has no gate; "
+            f"correct the {key}, or add an entry"
+        )
+        has_variable = any(mark in str(each) for each in uncovered for mark in (PLACEHOLDER, "{{"))
+        is_unsure = has_variable or _may_hide(tree, wanted.name)
+        text += ", unless it comes from a source that is not read" if is_unsure else ""
+        export = f"{edit(place)} && {export_of(place.path)}"
+        yield (warning if is_unsure else finding)("cluster-name", f"Cluster {wanted}", place, text, next=export)
+
+
+def _entries(tree: Tree) -> Iterator[tuple[Named, Node]]:
+    """Read the config files as plain YAML. Loading one would execute its hook files."""
+    for document in tree.documents:
+        if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
+            for entry in (each for each in document.items("clusters") if each.text("name")):
+                yield Named(entry.text("namespace") or "default", entry.text("name")), entry
+
+
+def _clusters(tree: Tree) -> Iterator[tuple[Named, bool]]:
+    """Yield each cluster that has a Cluster or a pool here, and whether it is applied.
+
+    An exported pool does not count, because it has its cluster's name from the config file.
+    """
+    for applier, item in tree.applied:
+        counts = item.is_a(CLUSTER) or (item.is_pool and not is_generated(tree.sources, item.path))
+        if counts and (name := cluster_name(tree, (applier, item))):
+            yield Named(item.namespace or applier.namespace, name), applier.reached
+
+
+def _may_hide(tree: Tree, name: str) -> bool:
+    """Return whether the cluster may come from something that was not read.
+
+    A chart is taken to make it only if its files, values or release have that name. Any other source may.
+    """
+    files = tree.sources.files
+    others = (item for _, item in tree.applied if (item.group, item.kind) in OTHERS)
+    return (
+        (isinstance(files, Without) and bool(files.left_out))
+        or any(not each.is_chart for each in tree.elsewhere)
+        or any(name in (tree.sources.text(path) or name) for path in tree.sources.problems)
+        or any(item.kind == "GitRepo" or name in repr((item.name, inputs_of(tree, item))) for item in others)
+        or any(_may_make(tree, each, name) for each in tree.appliers)
+    )
+
+
+def _may_make(tree: Tree, applier: Applier, name: str) -> bool:
+    if any(each.level is Level.ERROR for each in applier.problems) or any(build.remote for build in applier.builds):
+        return True
+    if not is_incomplete(tree, applier):
+        return False
+    return bool(applier.by and applier.by.name in name) or name in repr(content_of(tree, applier))
