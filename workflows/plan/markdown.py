@@ -7,7 +7,7 @@ from guards.shared.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.screen import MARKS
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
-from workflows.plan.repeats import shown
+from workflows.plan.repeats import reasons, shown
 from workflows.plan.screen import about, about_removal, headline, nothing, plans_of, time_of, title, versions_of
 
 MARKUP = re.compile(r"([\\`*_\[\]<>|~])")
@@ -31,7 +31,7 @@ def _row(pool: PoolPlan) -> str:
     cells = (
         f"{pool.kind} {_plain(pool.name)}",
         "<br>".join((_plain(about(pool)), *machines)),
-        "<br>".join(map(_plain, pool.why)),
+        "<br>".join(map(_plain, reasons(pool.why))),
     )
     return f"| {' | '.join(cells)} |"
 

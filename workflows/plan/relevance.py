@@ -71,22 +71,30 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection[str]) -> tuple[list[Finding], int]:
     """Return the build and parse problems that `plan` reports, and the number of the others.
 
-    `changed` has the labels of the sources that changed and cannot be read. Together they get one warning.
+    `changed` has the labels of the sources that changed and cannot be read. Together they get one warning. An error in an
+    unchanged applier that only applies a relevant one is a warning: it neither starts nor stops this rollout.
     """
-    kept, doubts = set[Finding](), set[Finding]()
+    kept, old, doubts = set[Finding](), set[Finding](), set[Finding]()
+    earlier = {applier.identity: applier for applier in before.subjects}
     for applier in after.subjects:
         own = [*applier.problems]
         if not applier.label.startswith("folder "):  # its files are not known to be applied together
             own += [each for path in applier.files for each in after.sources.problems.get(path, [])]
-        if applier.label in sources.labels:
-            kept.update(each for each in own if applier.label in sources.direct or each.level is Level.ERROR)
+        if applier.label in sources.direct:
+            kept.update(own)
+        elif applier.label in sources.labels and (errors := [each for each in own if each.level is Level.ERROR]):
+            was = earlier.get(applier.identity)
+            is_old = was and was.problems == applier.problems and content_of(before, was) == content_of(after, applier)
+            (old if is_old else kept).update(errors)
         if applier.label in changed:
             doubts.update(each for each in own if each.rule == "unread")
     for path, problems in after.sources.problems.items():
         kept.update(problems if _may_be_relevant(after, path) or _had_any(before, path) else ())
     every = list(dict.fromkeys(broken(after)))
-    unknown = [each for each in every if each in doubts - kept]
-    found = [each for each in every if each in kept]
+    unknown = [each for each in every if each in doubts and each not in kept]
+    found = [
+        each if each in kept else replace(each, level=Level.WARNING) for each in every if each in kept or each in old
+    ]
     return found + _as_one(unknown), len(every) - len(found) - len(unknown)
 
 
@@ -97,5 +105,5 @@ def _had_any(tree: Tree, path: str) -> bool:
 def _as_one(unknown: list[Finding]) -> list[Finding]:
     if len(unknown) < 2:
         return unknown
-    more = f"the commits change {plural(len(unknown) - 1, 'more source')} that plan cannot read"
+    more = f"the changed sources have {plural(len(unknown) - 1, 'more warning')} of this kind"
     return [replace(unknown[0], text=f"{unknown[0].text}; {more}")]

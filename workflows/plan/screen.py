@@ -12,7 +12,7 @@ from guards.shared.text import printable
 from workflows.live.screen import Styled, insight_lines
 from workflows.live.screen import about as duration
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
-from workflows.plan.repeats import shown
+from workflows.plan.repeats import reasons, shown
 
 
 def screen(found: Plan | Commits, width: int) -> Iterator[Styled]:
@@ -148,7 +148,7 @@ def about(pool: PoolPlan) -> str:
 def _pool(pool: PoolPlan, width: int) -> Iterator[Styled]:
     yield from _wrapped(f"{pool.kind} {pool.name}: {about(pool)}", width, "bold")
     if not pool.machines:
-        yield from _differences(pool.why, width)
+        yield from _differences(reasons(pool.why), width)
     turns = enumerate(pool.machines, 1)
     for why, machines in groupby(turns, key=lambda turn: turn[1].why):
         yield from _differences(why, width)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from workflows.verify import shell
-from workflows.verify.files import below, decoded, is_hidden, is_read
+from workflows.verify.files import below, decoded, is_hidden, is_read, trail_of
 from workflows.verify.git import LINK, SUBMODULE, Entry, NoCommit, Repository
 
 LINKS = 8
@@ -22,6 +22,10 @@ class Commit:
         """Load the file list of the merge base. Raises NoCommit."""
         self.repository = repository
         self._files: dict[str, tuple[Repository, Entry]] = {}
+        self._names: set[str] = set()
+        """All files and folders."""
+        self._opaque: set[str] = set()
+        """Symlinks and submodules, below which any path may exist."""
         self.changed: set[str] = set()
         """Files that differ between this commit and the working tree."""
         commit = repository.commit(name)
@@ -34,6 +38,9 @@ class Commit:
         """
         self.changed |= {prefix + name for name in repository.changed(commit)}
         for name, entry in repository.tree(commit).items():
+            self._names.update(trail_of(prefix + name))
+            if entry.mode in (LINK, SUBMODULE):
+                self._opaque.add(prefix + name)
             if entry.mode != SUBMODULE:
                 self._files[prefix + name] = repository, entry
             elif os.path.exists(f"{repository.top}/{name}/.git"):
@@ -59,6 +66,10 @@ class Commit:
         if name not in self._files:
             return None
         return decoded(self._content(name))
+
+    def has(self, path: str) -> bool:
+        name = self.repository.inside(path)
+        return name == "." or name in self._names or not self._opaque.isdisjoint(trail_of(name))
 
     def under(self, folder: str) -> Iterator[str]:
         return self._listed(folder, hidden=False)

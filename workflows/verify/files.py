@@ -34,6 +34,9 @@ class Files(Protocol):
     def text(self, path: str) -> str | None:
         """Return the file's text, or None if it does not exist. Raises Unreadable."""
 
+    def has(self, path: str) -> bool:
+        """Return whether there is, or may be, a file, folder or symlink at the path."""
+
     def under(self, folder: str) -> Iterator[str]:
         """Yield the YAML and JSON files at and below a folder in order, skipping hidden folders.
 
@@ -99,6 +102,9 @@ class Worktree:
             raise Unreadable("a symlink that points outside this tree") if linked else FileNotFoundError(path)
         return real
 
+    def has(self, path: str) -> bool:
+        return os.path.lexists(path)
+
     def under(self, folder: str) -> Iterator[str]:
         self._walked = os.path.realpath(folder)
         yield from map(os.path.normpath, _walked(folder))
@@ -158,6 +164,9 @@ class Without:
 
     def text(self, path: str) -> str | None:
         return self._files.text(path)
+
+    def has(self, path: str) -> bool:
+        return self._files.has(path)
 
     def under(self, folder: str) -> Iterator[str]:
         return self._kept(self._files.under(folder))

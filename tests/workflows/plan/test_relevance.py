@@ -5,9 +5,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.plan.removals import Manifests, compare, outputs
-from tests.support.verify.trees import CLUSTER, application, committed, flux, newer, written
+from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, git, newer, written
 from workflows.plan.document import Commits, of_files
 from workflows.plan.files import read
+from workflows.plan.repeats import REASONS, reasons
 from workflows.plan.screen import screen
 
 TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab") + flux("web", "web"), "web/a.yaml": ""}
@@ -79,8 +80,8 @@ VARIABLES = flux("lab", "lab", ", postBuild: {substituteFrom: [{kind: ConfigMap,
         ({"lab/more.yaml": "a: ["}, ("not-yaml", "error")),
         ({"web/a.yaml": "apiVersion: cluster.x-k8s.io/v1beta2\nkind: ["}, ("not-yaml", "error")),
         ({"web/a.yaml": "kind: Application\nspec: ["}, ("not-yaml", "error")),
-        ({"by.yaml": flux("web", "web"), "web/a.yaml": flux("lab", "lab"), **BROKEN}, ("build", "error")),
-        ({"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}, ("build", "error")),
+        ({"by.yaml": flux("web", "web"), "web/a.yaml": flux("lab", "lab"), **BROKEN}, ("build", "warning")),
+        ({"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}, ("build", "warning")),
         ({"web/a.yaml": SETTINGS.replace("settings", "capi-rollout"), **BROKEN}, ("build", "error")),
         (OTHERS["local chart"] | {"c/templates/a.yaml": CLUSTER}, ("unread", "warning")),
     ],
@@ -89,6 +90,11 @@ def test_problem_that_can_affect_a_cluster_is_reported_although_it_is_old(
     more: Manifests, expected: object, tmp_path: Path
 ) -> None:
     assert rules(of_files(compare(tmp_path, TREE | more, {"other.yaml": "a: 1\n"}))) == [expected]
+
+
+def test_change_to_a_broken_source_of_a_clusters_variables_is_an_error(tmp_path: Path) -> None:
+    before = TREE | {"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}
+    assert rules(of_files(compare(tmp_path, before, {"web/a.yaml": SETTINGS + "data: {a: b}"}))) == [("build", "error")]
 
 
 def test_in_plain_folders_only_a_file_that_had_a_cluster_must_parse(tmp_path: Path) -> None:
@@ -104,7 +110,7 @@ def test_kustomization_that_loses_its_cluster_to_a_typo_is_still_relevant(tmp_pa
     )
 
 
-@pytest.mark.parametrize(("listed", "more"), [("a.yaml", []), ("gone.yaml", [("build", "error")])])
+@pytest.mark.parametrize(("listed", "more"), [("a.yaml", []), ("gone.yaml", [("build", "warning")])])
 def test_changed_pool_that_no_kustomization_lists_cannot_be_evaluated(
     listed: str, more: list[object], tmp_path: Path
 ) -> None:
@@ -155,3 +161,20 @@ def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
     committed(written(committed(written(tmp_path, TREE)), {"other.yaml": "a: 1\n"}))
     notes = read(str(written(tmp_path, edit)), commits).notes
     assert any(path in note for note in notes for path in edit) is named
+
+
+def test_long_list_of_changed_fields_is_cut() -> None:
+    why = [f"commands[{number}]" for number in range(40)]
+    assert (len(reasons(why)), reasons(why[:REASONS])) == (REASONS, why[:REASONS])
+
+
+def test_applied_path_is_looked_up_in_each_commit_and_not_on_disk(tmp_path: Path) -> None:
+    committed(written(tmp_path, {"old/all.yaml": CLUSTER, "app.yaml": application(source="path: old")}))
+    git(tmp_path, "remote", "add", "origin", REPOSITORY)
+    git(tmp_path, "mv", "old", "lab")
+    committed(written(tmp_path, BUMP | {"app.yaml": application()}))
+    plan = of_files(read(str(tmp_path), "HEAD~.."))
+    assert ([pool.name for pool in plan.clusters[0].pools], plan.unread) == (["homelab-workers"], ())
+    committed(written(tmp_path, {"app.yaml": application(source="path: old")}))  # git has left no such folder
+    (tmp_path / "old").mkdir()
+    assert ("build", "error") in rules(of_files(read(str(tmp_path), "HEAD~..")))

@@ -123,7 +123,7 @@ class Context:
         exists, or if the source is another repository.
         """
         path = str(at.value)
-        if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path):
+        if address(url) not in self.remotes or "{{" in path or not self.places.lacks(path, self.sources.files.has):
             return None
         text = f"{at.value} is not in this repository, must be: nothing is applied from there"
         return Build(os.path.normpath(path), problems=[finding("build", item, at.place, text)])

@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 
 UPWARDS = 8
@@ -50,9 +50,9 @@ class Places:
         folder = self.find(os.path.dirname(path) or ".")
         return os.path.normpath(f"{folder}/{os.path.basename(path)}") if folder else None
 
-    def lacks(self, path: str) -> bool:
+    def lacks(self, path: str, has: Callable[[str], bool] = os.path.lexists) -> bool:
         """Return whether the path is missing from the repository. False if the repository root is unknown."""
-        return self._top is not None and not os.path.lexists(f"{self._top}/{path}")
+        return self._top is not None and not has(f"{self._top}/{path}")
 
     def matching(self, pattern: str) -> list[tuple[str, str]]:
         """Return (repository path, local folder) for each folder that matches the pattern."""
