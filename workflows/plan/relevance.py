@@ -71,8 +71,8 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection[str]) -> tuple[list[Finding], int]:
     """Return the build and parse problems that `plan` reports, and the number of the others.
 
-    `changed` has the labels of the sources that changed and cannot be read. Together they get one warning. An error in an
-    unchanged applier that only applies a relevant one is a warning: it neither starts nor stops this rollout.
+    `changed` has the labels of the sources that changed and cannot be read. Together they get one warning. An error in
+    an unchanged applier that only applies a relevant one is a warning: it neither starts nor stops this rollout.
     """
     kept, old, doubts = set[Finding](), set[Finding](), set[Finding]()
     earlier = {applier.identity: applier for applier in before.subjects}
