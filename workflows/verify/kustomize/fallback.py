@@ -50,7 +50,7 @@ def located(real: list[Object], own: list[Object], cause: Place) -> list[Object]
     found = []
     for item in real:
         twin = named.get(identity(item)) or (renamed[item.kind].pop() if renamed.get(item.kind) else None)
-        found.append(Object(_placed(item.root, twin and twin.root, cause), twin.names if twin else ()))
+        found.append(Object(_placed(item.root, twin.root if twin else None, cause), twin.names if twin else ()))
     return found
 
 
