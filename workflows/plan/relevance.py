@@ -52,9 +52,9 @@ def _is_relevant(item: Object) -> bool:
 
 
 def _may_be_relevant(tree: Tree, path: str) -> bool:
-    """Return whether a file that does not parse may have a Cluster API object or an applier."""
+    """Return whether a file that does not parse may have a Cluster API object. True if it is unreadable."""
     text = tree.sources.text(path)
-    return text is not None and (not text or bool(_MANIFEST.search(text) or BRINGS.search(text)))
+    return text is not None and (not text or bool(_MANIFEST.search(text)))
 
 
 def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
@@ -89,7 +89,9 @@ def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection
         if applier.label in changed:
             doubts.update(each for each in own if each.rule == "unread")
     for path, problems in after.sources.problems.items():
-        kept.update(problems if _may_be_relevant(after, path) or _had_any(before, path) else ())
+        text = after.sources.text(path)
+        is_changed_applier = text != before.sources.text(path) and BRINGS.search(text or "")
+        kept.update(problems if is_changed_applier or _may_be_relevant(after, path) or _had_any(before, path) else ())
     every = list(dict.fromkeys(broken(after)))
     unknown = [each for each in every if each in doubts and each not in kept]
     found = [

@@ -19,7 +19,7 @@ OTHERS = {
     "chart": {"web/kustomization.yaml": CHARTS},
     "remote base": {"web/kustomization.yaml": "resources: ['git@git.example.org:web.git']\n"},
     "missing file": {"web/kustomization.yaml": "resources: [gone.yaml]\n"},
-    "not YAML": {"web/a.yaml": "a: ["},
+    "not YAML": {"web/a.yaml": "kind: HelmRelease\nspec: ["},
     "local chart": {"c/Chart.yaml": "name: c", "c/templates/a.yaml": SETTINGS, "app.yaml": application("c", "path: c")},
 }
 
@@ -79,7 +79,6 @@ VARIABLES = flux("lab", "lab", ", postBuild: {substituteFrom: [{kind: ConfigMap,
         ({"lab/kustomization.yaml": "resources: [all.yaml, gone.yaml]"}, ("build", "error")),
         ({"lab/more.yaml": "a: ["}, ("not-yaml", "error")),
         ({"web/a.yaml": "apiVersion: cluster.x-k8s.io/v1beta2\nkind: ["}, ("not-yaml", "error")),
-        ({"web/a.yaml": "kind: Application\nspec: ["}, ("not-yaml", "error")),
         ({"by.yaml": flux("web", "web"), "web/a.yaml": flux("lab", "lab"), **BROKEN}, ("build", "warning")),
         ({"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}, ("build", "warning")),
         ({"web/a.yaml": SETTINGS.replace("settings", "capi-rollout"), **BROKEN}, ("build", "error")),
@@ -95,6 +94,10 @@ def test_problem_that_can_affect_a_cluster_is_reported_although_it_is_old(
 def test_change_to_a_broken_source_of_a_clusters_variables_is_an_error(tmp_path: Path) -> None:
     before = TREE | {"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}
     assert rules(of_files(compare(tmp_path, before, {"web/a.yaml": SETTINGS + "data: {a: b}"}))) == [("build", "error")]
+
+
+def test_changed_release_that_does_not_parse_is_an_error(tmp_path: Path) -> None:
+    assert rules(of_files(compare(tmp_path, TREE, OTHERS["not YAML"]))) == [("not-yaml", "error")]
 
 
 def test_in_plain_folders_only_a_file_that_had_a_cluster_must_parse(tmp_path: Path) -> None:
