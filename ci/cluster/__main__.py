@@ -6,6 +6,7 @@ import sys
 
 from ci.cluster import lab, lifecycle, network, pods, record, settings
 from ci.cluster.capi import talos_lab
+from ci.cluster.edits import record as edits
 from ci.cluster.kind import cluster as kind
 from ci.cluster.kind import talos
 from ci.cluster.nodes import lab as nodes
@@ -37,8 +38,8 @@ def parser() -> argparse.ArgumentParser:
         "nodes", help="create a kubeadm cluster of 3 + 3 real nodes in Docker, and kind to manage it"
     )
     real.add_argument("name", nargs="?", default="nodes", help="of the Cluster and its namespace; default: nodes")
-    recording = verbs.add_parser("record", help="record objects in moments of a roll into tests/guards/kube/recorded")
-    recording.add_argument("kind", choices=lab.KINDS)
+    recording = verbs.add_parser("record", help="renew the recorded objects of a rollout, or the verdicts on edits")
+    recording.add_argument("kind", choices=(*lab.KINDS, "edits"))
     gone = verbs.add_parser("delete-lab", help="delete a workload cluster and wait")
     gone.add_argument("name")
     gone.add_argument("-n", "--namespace", default="default")
@@ -92,7 +93,7 @@ def run_verb(arguments: argparse.Namespace) -> int:
         case "exec":
             execute(arguments.program, arguments.arguments)
         case "record":
-            print(record.record(arguments.kind))
+            print(edits.record() if arguments.kind == "edits" else record.record(arguments.kind))
         case "talos-lab":
             run(talos_lab(flags_of(arguments)))
     return 0

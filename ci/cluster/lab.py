@@ -21,10 +21,13 @@ def manifest(kind: str, name: str, namespace: str = "default") -> str:
 
 
 def create(kind: str, name: str, namespace: str = "default") -> None:
-    """Create a test workload cluster.
+    prepare(kind, name, namespace)
+    kube.apply(manifest(kind, name, namespace))
+    say(f"{kind} lab {namespace}/{name} applied; watch it: kubectl -n {namespace} get machines -w")
 
-    For Talos, create its CAs first, because the in-memory backend accepts only RSA.
-    """
+
+def prepare(kind: str, name: str, namespace: str) -> None:
+    """Create the Namespace, and for Talos the CAs, because the in-memory backend accepts only RSA."""
     if namespace != "default":
         kube.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {namespace}}}}}")
     if kind == "talos":
@@ -32,8 +35,6 @@ def create(kind: str, name: str, namespace: str = "default") -> None:
         done = subprocess.run(command, env=environment(), capture_output=True, text=True, check=False)
         if done.returncode:
             raise ClusterError(f"{' '.join(command)}: {done.stderr.strip()}; next: scripts/cluster status")
-    kube.apply(manifest(kind, name, namespace))
-    say(f"{kind} lab {namespace}/{name} applied; watch it: kubectl -n {namespace} get machines -w")
 
 
 def delete(name: str, namespace: str = "default") -> None:
