@@ -8,7 +8,7 @@ from itertools import islice
 from typing import Any
 
 from guards.kube.access import CLUSTER
-from workflows.plan.changes import Place, is_comparable, place_of
+from workflows.plan.changes import Place, place_of
 from workflows.verify.findings import Finding, Level, warning
 from workflows.verify.inputs import content_of, inputs_of, is_incomplete
 from workflows.verify.rules import appliers, topology
@@ -33,10 +33,6 @@ def unread_objects(after: Tree, before: Tree, since: str) -> Iterator[tuple[Plac
         if item.is_a(CLUSTER):
             new, former = _inputs(Seen(after, applier, item)), _inputs(Seen(before, had, old))
             fields, what = [key for key in new if key in former and new[key] != former[key]], "these fields"
-        elif adapter := item.adapter:
-            paths = adapter.may_roll if is_comparable(item, old) else (*adapter.may_roll, adapter.config_path)
-            fields = [".".join(path) for path in paths if _plain(item.root, *path) != _plain(old.root, *path)]
-            what = "that"
         elif has_machines(item) and not item.is_pool:
             fields = [path for path, _ in differences(item, old) if path != "spec.replicas"]
             was = {other.key: other for _, other in referred(before, had, old)}

@@ -25,6 +25,7 @@ from workflows.verify.rules import (
     pools,
     pruned,
     references,
+    rejected,
     secrets,
     successors,
     teardown,
@@ -73,7 +74,16 @@ OF_FILES: tuple[Rule, ...] = (plaintext.plaintext, appliers.elsewhere, appliers.
 """The rules that check each file as it is written, whether or not an Argo CD Application or Flux Kustomization applies
 it.
 """
-OF_A_CHANGE = (changes.immutable, fixed.fixed, parallel.parallel, pruned.pruned, teardown.teardown, successors.steps)
+OF_A_CHANGE = (
+    changes.immutable,
+    fixed.fixed,
+    rejected.rejected,
+    rejected.endless,
+    parallel.parallel,
+    pruned.pruned,
+    teardown.teardown,
+    successors.steps,
+)
 NOBODY = "; nothing in this tree applies it"
 
 

@@ -67,7 +67,7 @@ def test_plan_does_not_report_a_machine_template_that_was_never_in_the_repositor
 ) -> None:
     renamed = {"lab/all.yaml": after["lab/all.yaml"].replace("homelab-v1", "homelab-v2")}
     found = of_files(compare(tmp_path, OUTSIDE, renamed))
-    assert {each.rule for each in found.insights} == {"reference", "parallel-deployments"}
+    assert {each.rule for each in found.insights} == {"reference", "parallel-deployments", "no-effect"}
 
 
 def test_plan_reports_a_missing_template_as_not_checked_if_a_remote_kustomize_base_may_provide_it(
@@ -82,7 +82,7 @@ def test_plan_reports_a_new_template_as_missing_if_no_kustomization_lists_its_fi
     after = pointed("workers") | {"metal/new.yaml": TEMPLATE.replace("homelab", "homelabx")}
     assert errors(compare(tmp_path / "unlisted", before, after)) == {"missing-template"}
     listed = {"metal/kustomization.yaml": "resources: [template.yaml, new.yaml]\n"}
-    assert compare(tmp_path / "listed", before, after | listed).objections == ()
+    assert errors(compare(tmp_path / "listed", before, after | listed)) == set()
 
 
 def test_plan_reports_an_error_if_a_commit_removes_a_template_that_is_still_in_use(tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ POOLS = ("workers", "storage")
         ("  a:\n  - x\n  - y\n", "  a:\n  - x\n", "spec.a", 5),
         ("  a:\n  - x\n", "  a:\n  - x\n  - y\n", "spec.a", 5),
         ("  a: {b: {c: 1}}\n", "  a:\n    b: {c: 2}\n", "spec.a.b.c", 6),
-        ("  a: 1\n", "", "spec", 4),
+        ("  a: 1\n", "", "spec.a", 4),
         ("  template: {metadata: {labels: {a: b}}}\n", "  template: {metadata: {labels: {a: c}}}\n", "", 0),
         ("  template: {metadata: {a: b}}\n  x: 1\n", "  template: {metadata: {a: c}}\n  x: 2\n", "spec.x", 6),
     ],

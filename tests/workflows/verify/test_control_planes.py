@@ -3,6 +3,7 @@ kinds.
 """
 
 from pathlib import Path
+from time import gmtime, strftime
 
 import pytest
 
@@ -81,7 +82,7 @@ def test_unsupported_control_plane_kind_is_reported_as_not_verified(tmp_path: Pa
     assert (found.rule, found.object) == ("unread", "RKE2ControlPlane cp")
 
 
-AFTER = "after: '2026-01-01T00:00:00Z'"
+AFTER = f"after: '{strftime('%Y-%m-%dT%H:%M:%SZ', gmtime())}'"
 
 
 @pytest.mark.parametrize(
@@ -93,10 +94,10 @@ AFTER = "after: '2026-01-01T00:00:00Z'"
         (KUBEADM, "rollout: {", f"rollout: {{{AFTER}, ", "rollout.after"),
         (KUBEADM, "join-1", "join-2", "kubeadmConfigSpec.joinConfiguration.skipPhases[0]"),
         (KUBEADM, "dns-1}, apiServer: {certSANs: [san-1", "dns-2}, apiServer: {certSANs: [san-2", "kubeadmConfigSpec.clusterConfiguration.apiServer.certSANs[0]"),
-        (KUBEADM, KUBEADM_CONFIG, "", "kubeadmConfigSpec"),
+        (KUBEADM, ", apiServer: {certSANs: [san-1]}", "", "kubeadmConfigSpec.clusterConfiguration.apiServer"),
         (COMMUNITY, "iscsi", "zfs", "controlPlaneConfig.controlplane.imageFactory.extensions[0]"),
     ],
-    ids=lambda value: value[-12:],
+    ids=lambda value: "after" if AFTER in value else value[-12:],
 )  # fmt: skip
 def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
     text: str, old: str, new: str, field: str, tmp_path: Path
@@ -116,9 +117,9 @@ def test_plan_reports_no_machine_replacement_for_a_coredns_change_in_a_kubeadm_c
     [
         (KUBEADM, KUBEADM.replace("init-1", "init-2")),
         (KUBEADM, KUBEADM.replace("rollout: {", "rollout: {before: {certificatesExpiryDays: 400}, ")),
-        (OLD_KUBEADM, KUBEADM.replace("san-1", "san-2")),
+        (KUBEADM, KUBEADM.replace("rollout: {", "rollout: {after: '2026-01-01T00:00:00Z', ")),
     ],
-    ids=["first machine", "certificates", "another schema"],
+    ids=["first machine", "certificates", "age of the machines"],
 )
 def test_plan_says_that_it_cannot_predict_a_rollout_if_that_depends_on_machines_in_the_live_cluster(
     before: str, after: str, tmp_path: Path

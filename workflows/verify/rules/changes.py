@@ -2,13 +2,16 @@
 
 from collections.abc import Iterator
 
+from guards.kube.access import TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.registry import ADAPTERS
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import Finding, finding
+from workflows.verify.edits.stored import KUBEADM_CONFIG, comparable
+from workflows.verify.edits.values import Path, at, differing, dotted, seconds
+from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Key, Object, grouped, same_namespace
 from workflows.verify.tree import Applied, Tree
-from workflows.yamls.located import Node, Place
+from workflows.yamls.located import Place
 
 TEMPLATES = {
     *(each.template for each in ADAPTERS),
@@ -35,26 +38,62 @@ without a spare machine) to existing machines.
 def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Yield an error for each immutable Cluster API template that was edited since the commit `since`.
 
-    The provider's webhook rejects such a change; without a webhook, old and new machines would differ silently.
+    The provider's webhook rejects such a change; without a webhook, old and new machines would differ silently. A new
+    name replaces machines, so it is advised only if the content is known to differ.
     """
     for (_, item), (_, old) in both(tree, before):
-        if change := refused(item, old):
-            field, place = change
-            text = f"{field} differs from {since}, must not: the object is immutable; give it a new name"
+        paths = refused(item, old)
+        for path in [each for each in paths if _is_certain(item, old, each)][:1]:
+            place = item.place(*path)
+            text = f"{dotted(path)} differs from {since}, must not: the object is immutable; give it a new name"
             yield finding("immutable", item, place, text, next=diff(since, place))
+            paths = []
+        for path in paths[:1]:
+            place = item.place(*path)
+            text = f"{dotted(path)} is written differently than at {since}: the object is immutable, so the API server"
+            text += (
+                " rejects it unless its provider takes both for the same; try it with kubectl apply --dry-run=server"
+            )
+            yield warning("immutable", item, place, text, next=diff(since, place))
 
 
-def refused(item: Object, old: Object) -> tuple[str, Place] | None:
-    """Return the path and location of the first changed immutable field of a template, or None."""
-    if not any(map(item.is_a, TEMPLATES)) and not item.is_machine_template and item.kind != DATA:
-        return None
+def is_immutable(item: Object) -> bool:
+    return any(map(item.is_a, TEMPLATES)) or item.is_machine_template or item.kind == DATA
+
+
+def refused(item: Object, old: Object) -> list[Path]:
+    """Return the changed fields of a template that must not change."""
     allowed = (METADATA, *IN_PLACE.get(item.kind, ()))
-    return next((each for each in differences(item, old) if not each[0].startswith(allowed)), None)
+    return [each for each in edited(item, old) if not dotted(each).startswith(allowed)] if is_immutable(item) else []
+
+
+def edited(template: Object, old: Object) -> list[Path]:
+    """Return the paths at which the content of two templates differs, whatever their API versions."""
+    return list(differing(comparable(template, old), comparable(old), ("spec",)))
+
+
+def _is_certain(item: Object, old: Object, path: Path) -> bool:
+    """Return whether a difference outlasts the conversion between API versions and the provider's Go types."""
+    if item.kind in KUBEADM_CONFIG and dotted(path).startswith(dotted(("spec", *KUBEADM_CONFIG[item.kind]))):
+        return True
+    now, was = (at(each.plain, *path) for each in (item, old))
+    if isinstance(now, str) and isinstance(was, str):
+        same_group = path[-1] == "apiVersion" and now.rpartition("/")[0] == was.rpartition("/")[0]
+        if same_group or seconds(now) == seconds(was):
+            return False
+    if item.version != old.version:  # a field may have moved, or changed its shape
+        return isinstance(now, str | int) and type(now) is type(was)
+    return item.kind == TALOS_CONFIG_TEMPLATE.name or not (_is_zero(now) and _is_zero(was))
+
+
+def _is_zero(value: object) -> bool:
+    return all(map(_is_zero, value.values())) if isinstance(value, dict) else not seconds(value)
 
 
 def differences(item: Object, old: Object) -> Iterator[tuple[str, Place]]:
-    """Yield the path and location of each spec field that differs between two objects."""
-    return _differences(item.root.at("spec"), old.root.at("spec"), "spec", item.place("spec"))
+    """Yield the path and location of each spec field that is written differently in two objects."""
+    for path in differing(at(item.plain, "spec"), at(old.plain, "spec"), ("spec",)):
+        yield dotted(path), item.place(*path)
 
 
 def diff(since: str, place: Place) -> str:
@@ -71,7 +110,7 @@ def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
     """
     was = {_where(*each): each for each in before.applied}
     is_ = {_where(*each) for each in tree.applied}
-    left = grouped(((old.group, old.kind, old.name), (by, old)) for at, (by, old) in was.items() if at not in is_)
+    left = grouped(((old.group, old.kind, old.name), (by, old)) for key, (by, old) in was.items() if key not in is_)
     for applier, item in tree.judged:
         where = _where(applier, item)
         others = left.get((item.group, item.kind, item.name), [])
@@ -82,21 +121,3 @@ def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
 
 def _where(applier: Applier, item: Object) -> tuple[str, str, Key]:
     return applier.identity, item.path, applier.key(item)
-
-
-def _differences(new: Node | None, old: Node | None, field: str, place: Place) -> Iterator[tuple[str, Place]]:
-    """Yield the path and location of each difference. Values are omitted because they may be secret."""
-    if new is None or old is None or type(new.value) is not type(old.value):
-        both_absent = (new is None or new.value is None) and (old is None or old.value is None)
-        if not both_absent:
-            yield field, new.place if new else place
-    elif isinstance(new.value, dict):
-        for key in (*new.value, *(key for key in old.value if key not in new.value)):
-            yield from _differences(new.value.get(key), old.value.get(key), f"{field}.{key}", new.place)
-    elif isinstance(new.value, list):
-        for i, (one, other) in enumerate(zip(new.value, old.value, strict=False)):
-            yield from _differences(one, other, f"{field}[{i}]", new.place)
-        if len(new.value) != len(old.value):
-            yield field, new.place
-    elif new.value != old.value:
-        yield field, new.place

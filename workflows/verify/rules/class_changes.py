@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules import topology
-from workflows.verify.rules.changes import differences, refused
+from workflows.verify.rules.changes import edited, refused
 from workflows.verify.rules.references import Reference, templates_of
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node, Place
@@ -57,7 +57,7 @@ def rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, Place]]:
 
 
 def _reasons(now: Seen, pool: Node, was: Seen, old: Node) -> Iterator[Place]:
-    if pool.text("rollout", "after") != old.text("rollout", "after"):
+    if pool.text("rollout", "after") not in ("", old.text("rollout", "after")):
         yield pool.nearest("rollout", "after")[0].place
     if (domain := now.failure_domain(pool)).value != was.failure_domain(old).value:
         yield domain.place
@@ -79,8 +79,8 @@ def _other_template(
     if reference is None or old_reference is None:
         return
     renamed = (reference.kind, reference.name) != (old_reference.kind, old_reference.name)
-    places = (place for _, place in differences(template, old)) if template and old else iter([reference.place])
-    place = next(places, None)
+    places = [template.place(*path) for path in edited(template, old)] if template and old else [reference.place]
+    place = next(iter(places), None)
     if renamed and place:
         yield reference.place
     elif template and old and place and not refused(template, old):  # a rejected change starts no rollout

@@ -40,11 +40,15 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
         elif not item.judged and (meant := _nearest_kind(item.group, item.kind.lower()[:64])):
             text = f"kind is {item.kind!r}, expected {meant}; nothing else of it is verified"
             yield finding("malformed", item, item.place("kind"), text)
-        for _, version, old, new in (each for each in MOVED if item.is_a(each[0])):
-            own, other = (new, old) if item.version == version else (old, new)
-            if item.root.at(*other) and not item.root.at(*own):
-                text = f"{item.version} has no field {'.'.join(other)}, expected {'.'.join(own)}"
-                yield finding("malformed", item, item.place(*other), text)
+        yield from old_shapes(item)
+
+
+def old_shapes(item: Object) -> Iterator[Finding]:
+    for _, version, old, new in (each for each in MOVED if item.is_a(each[0])):
+        own, other = (new, old) if item.version == version else (old, new)
+        if item.root.at(*other) and not item.root.at(*own):
+            text = f"{item.version} has no field {'.'.join(other)}, expected {'.'.join(own)}"
+            yield finding("malformed", item, item.place(*other), text)
 
 
 @lru_cache(1024)

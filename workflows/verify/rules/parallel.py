@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 from guards.core.rollout.rules.strategy import in_parallel
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
-from guards.kube.capi.rows import rollout_after_path
-from guards.kube.capi.templates import ROLLS
 from guards.shared import sentences
 from guards.shared.naming import permit_name
 from workflows.verify.appliers.model import Applier
+from workflows.verify.edits.effect import Effect, consequences
+from workflows.verify.edits.values import Path
 from workflows.verify.findings import Finding, finding
 from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules.changes import both, diff
@@ -21,9 +21,13 @@ from workflows.verify.rules.references import cluster_of
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Place
 
+_OWN_CLASS = "give each pool a class of its own in the ClusterClass first"
+_OWN_LINE = "give each pool a patch or a value of its own first, or use enforce mode, which takes them in turn"
+
 
 def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     changed: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
+    with_class: set[tuple[str, str, str]] = set()
     for (applier, item), (had, old) in both(tree, before):
         if gated(tree, applier, item) and gated(before, had, old):
             continue  # a run sequences them; a gate that comes with the same commit may be applied too late
@@ -34,13 +38,14 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
             of_class = rolling(Seen(tree, applier, item), Seen(before, had, old))
             ours = (each for each in of_class if not is_exempt(tree, applier, item, each[0]))
             changed.setdefault((*of_cluster, item.name), []).extend(ours)
-    for found in changed.values():
+            with_class |= {(*of_cluster, item.name)} if item.root.at("spec", "topology") else set()
+    for cluster, found in changed.items():
         names = list(dict.fromkeys(item.name for item, _ in found))
         if len(names) > 1:
             together = in_parallel(names, f"change since {since}", 1)
             text = sentences.with_fix(together.text, together.remedies)
             if len({place for _, place in found}) < len(names):
-                text = f"{text}; to do so, give each pool a class of its own in the ClusterClass first"
+                text = f"{text}; to do so, {_OWN_CLASS if cluster in with_class else _OWN_LINE}"
             for item, place in found:
                 yield finding("parallel-deployments", item, place, text, next=diff(since, place))
 
@@ -62,10 +67,6 @@ def _permit_of(item: Object) -> str:
     return item.root.text("spec", "paramRef", "name") if denies else ""
 
 
-def rolls(item: Object, old: Object) -> list[tuple[str, ...]]:
-    """Return the changed fields that trigger a rollout of the MachineDeployment."""
-    if item.is_empty or old.is_empty:
-        return []
-    after, before = (each.root.text(*rollout_after_path(each.version)) for each in (item, old))
-    date = [rollout_after_path(item.version)] if after != before else []
-    return date + [field for field in ROLLS if item.root.text(*field) != old.root.text(*field)]
+def rolls(item: Object, old: Object) -> list[Path]:
+    """Return the changed fields that trigger a rollout of the MachineDeployment, now or later."""
+    return [each.path for each in consequences(item, old) if each.effect is not Effect.NOT_APPLIED]

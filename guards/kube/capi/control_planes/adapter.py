@@ -170,10 +170,6 @@ class Adapter(ABC):
     config_path: Path
     """The path of the machines' bootstrap configuration. A change to it replaces them."""
     rollout_after_path: Path = ()
-    never_rolls: tuple[Path, ...] = ()
-    """The paths of configuration fields whose change replaces no machine."""
-    may_roll: tuple[Path, ...] = ()
-    """The paths of fields whose change may replace machines, depending on live state. `plan` cannot evaluate them."""
     immutable: tuple[Path, ...] = ()
     """Fields whose change the provider's webhook rejects."""
     immutable_bootstrap: bool = False

@@ -152,13 +152,6 @@ KUBEADM = Kubeadm(
     infrastructure_path=("spec", "machineTemplate", "spec", "infrastructureRef"),
     rollout_after_path=("spec", "rollout", "after"),
     config_path=_CONFIG,
-    never_rolls=(  # PrepareKubeadmConfigsForDiff
-        (*_CONFIG, "clusterConfiguration", "dns"),
-        (*_CONFIG, "clusterConfiguration", "controlPlaneEndpoint"),
-        (*_CONFIG, "joinConfiguration", "discovery"),
-        (*_CONFIG, "joinConfiguration", "timeouts", "controlPlaneComponentHealthCheckSeconds"),
-    ),
-    may_roll=((*_CONFIG, "initConfiguration"), ("spec", "rollout", "before"), ("spec", "rolloutBefore")),
     image="kubeadm-control-plane-controller",
     gate=DeleteGate(
         hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup",

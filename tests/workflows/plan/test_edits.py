@@ -1,0 +1,201 @@
+"""Edits that the recording lacks: those of several fields or objects, and those that do less than was meant."""
+
+import json
+from copy import deepcopy
+
+import pytest
+import yaml
+
+from tests.support.plan.recorded import objects
+from tests.support.plan.removals import compare
+from tests.support.verify.trees import CLUSTER
+from workflows.live.insight import Level
+from workflows.verify.edits.values import put
+
+CONFIG = ("spec", "kubeadmConfigSpec")
+ARGUMENTS = (*CONFIG, "clusterConfiguration", "apiServer", "extraArgs")
+WORKER = ("spec", "template", "spec")
+
+
+def lab(version="v1beta2"):
+    text = json.dumps(objects(f"kubeadm-{version}-bare")).replace(f"kubeadm-{version}-bare", "lab")
+    found = {each["kind"]: each for each in json.loads(text) if each["metadata"]["name"] != "one"}
+    for kind, wave in (("KubeadmConfigTemplate", "-2"), ("MachineDeployment", "-1")):
+        found[kind]["metadata"]["annotations"] = {"argocd.argoproj.io/sync-wave": wave}
+    return found
+
+
+def edit(tree, kind, path, value):
+    return tree | {kind: put(tree[kind], path, value)}
+
+
+def plan(folder, before, after):
+    return compare(folder, *({"all.yaml": yaml.safe_dump_all(each.values())} for each in (before, after)))
+
+
+def said(found, level=Level.WARNING):
+    return [(each.rule, each.what.split("  ", 1)[-1]) for each in found.objections if each.level is level]
+
+
+def rules(found, level=Level.WARNING):
+    return [rule for rule, _ in said(found, level)]
+
+
+def replaced(found):
+    return {each.pool.kind for changes in found.rolled.values() for each in changes}
+
+
+@pytest.mark.parametrize(("names", "expected"), [("ab", set()), ("ba", {"KubeadmControlPlane"})])
+def test_migration_replaces_the_control_plane_only_if_the_arguments_are_not_in_alphabetical_order(
+    names, expected, tmp_path
+):
+    before = edit(lab("v1beta1"), "KubeadmControlPlane", ARGUMENTS, {"b": "1", "a": "1"})
+    after = edit(lab(), "KubeadmControlPlane", ARGUMENTS, [{"name": each, "value": "1"} for each in names])
+    found = plan(tmp_path, before, after)
+    assert replaced(found) == expected
+    assert not any(found.unread.values())
+    assert said(found, Level.ERROR) == []
+
+
+@pytest.mark.parametrize(("value", "expected"), [("1", []), ("2", ["immutable"])])
+def test_migrated_template_needs_a_new_name_only_if_a_value_changes(value, expected, tmp_path):
+    path = (*WORKER, *ARGUMENTS[1:])
+    before = edit(lab("v1beta1"), "KubeadmControlPlaneTemplate", path, {"a": "1"})
+    after = edit(lab(), "KubeadmControlPlaneTemplate", path, [{"name": "a", "value": value}])
+    assert rules(plan(tmp_path, before, after), Level.ERROR) == expected
+
+
+@pytest.mark.parametrize(("spec", "level"), [({"disk": {"size": 1}}, Level.WARNING), ({"size": 2}, Level.ERROR)])
+def test_machine_template_in_another_api_version_is_an_error_only_if_a_field_of_both_differs(spec, level, tmp_path):
+    before = edit(lab(), "DevMachineTemplate", WORKER, {"size": 1})
+    after = edit(before, "DevMachineTemplate", WORKER, spec)
+    after = edit(after, "DevMachineTemplate", ("apiVersion",), "infrastructure.cluster.x-k8s.io/v1")
+    (found,) = plan(tmp_path, before, after).objections
+    assert (found.rule, found.level, "new name" in found.what) == ("immutable", level, level is Level.ERROR)
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "value", "problem"),
+    [
+        ("KubeadmControlPlane", ARGUMENTS, {"hidden": "hidden"}, "must be a list"),
+        ("MachineDeployment", (*WORKER, "nodeDrainTimeoutSeconds"), 600, "belongs below deletion"),
+        ("MachineDeployment", (*WORKER, "nodeDrainTimeout"), "10m", "belongs to another API version"),
+        ("KubeadmControlPlane", (*CONFIG, "files"), [{"path": "/a", "permissions": 420}], "must be a string"),
+        ("KubeadmControlPlane", (*CONFIG, "files"), [{"path": "/hidden"}] * 2, "the same path"),
+        ("KubeadmControlPlane", ("spec", "replicas"), 4, "odd"),
+        ("KubeadmConfigTemplate", (*WORKER, "preKubeadmCommands"), [{"echo hidden": "b"}], "must be a string"),
+    ],
+)
+def test_field_that_the_api_server_rejects_is_an_error_that_quotes_no_value(kind, path, value, problem, tmp_path):
+    ((rule, text),) = said(plan(tmp_path, lab(), edit(lab(), kind, path, value)), Level.ERROR)
+    assert rule == "malformed"
+    assert problem in text
+    assert "hidden" not in text
+
+
+def test_unknown_field_may_be_of_a_later_release_so_plan_cannot_tell(tmp_path):
+    found = plan(tmp_path, lab(), edit(lab(), "MachineDeployment", (*WORKER, "ofTomorrow"), 1))
+    assert rules(found) == ["malformed"]
+    assert any(found.unread.values())
+    assert said(found, Level.ERROR) == []
+
+
+def test_variable_and_earlier_mistake_are_not_held_against_a_commit(tmp_path):
+    before = edit(lab(), "MachineDeployment", (*WORKER, "ofTomorrow"), 1)
+    assert (
+        plan(tmp_path, before, edit(before, "MachineDeployment", (*WORKER, "minReadySeconds"), "${WAIT}")).objections
+        == ()
+    )
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "value"),
+    [
+        ("MachineDeployment", ("spec", "paused"), True),
+        ("MachineDeployment", ("spec", "rollout", "strategy", "type"), "OnDelete"),
+        ("KubeadmControlPlane", ("metadata", "annotations"), {"cluster.x-k8s.io/paused": ""}),
+    ],
+)
+def test_end_of_a_pause_may_start_a_pending_rollout(kind, path, value, tmp_path):
+    assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unread.values())
+
+
+def test_removing_rollout_after_replaces_nothing(tmp_path):
+    found = plan(
+        tmp_path, edit(lab(), "MachineDeployment", ("spec", "rollout", "after"), "2026-01-01T00:00:00Z"), lab()
+    )
+    assert (replaced(found), found.objections) == (set(), ())
+
+
+def test_empty_list_in_a_talos_control_plane_is_an_error(tmp_path):
+    after = CLUSTER.replace("generateType: controlplane,", "generateType: controlplane, configPatches: [],")
+    assert rules(compare(tmp_path, {"all.yaml": CLUSTER}, {"all.yaml": after}), Level.ERROR) == ["talos-patch"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "value"),
+    [
+        ("KubeadmConfigTemplate", (*WORKER, "postKubeadmCommands"), ["sysctl --system"]),
+        ("KubeadmControlPlane", (*CONFIG, "initConfiguration", "skipPhases"), ["addon/kube-proxy"]),
+        ("Secret", ("stringData", "a"), "hidden"),
+        ("Environment", ("spec", "kernel", "url"), "new"),
+        ("ServerClass", ("spec", "strategicPatches"), ["machine: {}"]),
+    ],
+)
+def test_change_that_reaches_no_existing_machine_gets_one_line_unless_the_machines_go_anyway(
+    kind, path, value, tmp_path
+):
+    before = edit(
+        lab(),
+        "KubeadmConfigTemplate",
+        (*WORKER, "files"),
+        [{"path": "/a", "contentFrom": {"secret": {"name": "s", "key": "a"}}}],
+    )
+    before = edit(before, "DevMachineTemplate", (*WORKER, "serverClassRef", "name"), "s")
+    before["Secret"] = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}}
+    for each, name in (("ServerClass", "s"), ("Environment", "default")):
+        before[each] = {"apiVersion": "metal.sidero.dev/v1alpha2", "kind": each, "metadata": {"name": name}}
+    after = edit(before, kind, path, value)
+    found = plan(tmp_path / "alone", before, after)
+    ((rule, text),) = said(found)
+    assert (rule, text.split()[0], replaced(found)) == ("no-effect", kind, set())
+    assert "hidden" not in text
+    after = edit(
+        edit(after, "MachineDeployment", (*WORKER, "version"), "v1.35.1"),
+        "KubeadmControlPlane",
+        ("spec", "version"),
+        "v1.35.1",
+    )
+    assert "no-effect" not in rules(plan(tmp_path / "upgraded", before, after))
+
+
+@pytest.mark.parametrize(
+    ("changed", "referred", "expected"),
+    [(False, True, "same content"), (True, False, "no pool refers"), (True, True, "")],
+)
+def test_new_template_gets_one_line_if_its_content_or_the_reference_was_forgotten(
+    changed, referred, expected, tmp_path
+):
+    after = lab() | {"copy": deepcopy(lab()["DevMachineTemplate"])}
+    after["copy"]["metadata"]["name"] = "new"
+    after["copy"]["spec"]["template"]["spec"] |= {"image": "new"} if changed else {}
+    if referred:
+        after = edit(after, "MachineDeployment", (*WORKER, "infrastructureRef", "name"), "new")
+    found = said(plan(tmp_path, lab(), after))
+    assert [(rule, expected in text) for rule, text in found] == ([("no-effect", True)] if expected else [])
+
+
+def test_advice_on_pools_that_share_a_patch_names_no_cluster_class(tmp_path):
+    def files(version):
+        tree = lab() | {"second": put(lab()["MachineDeployment"], ("metadata", "name"), "second")}
+        patch = yaml.safe_dump([{"op": "replace", "path": "/spec/template/spec/version", "value": version}])
+        kustomization = {
+            "resources": ["all.yaml"],
+            "patches": [{"target": {"kind": "MachineDeployment"}, "patch": patch}],
+        }
+        return {"all.yaml": yaml.safe_dump_all(tree.values()), "kustomization.yaml": yaml.safe_dump(kustomization)}
+
+    found = dict(said(compare(tmp_path, files("v1.34.2"), files("v1.34.3")), Level.ERROR))
+    text = found["parallel-deployments"]
+    assert "ClusterClass" not in text
+    assert "enforce mode" in text

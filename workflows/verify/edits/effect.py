@@ -1,0 +1,161 @@
+"""Decide from two manifests of a pool whether its controller replaces the machines."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from enum import Enum, auto
+from time import time
+from typing import Any
+
+from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
+from workflows.verify.edits import kubeadm
+from workflows.verify.edits.schema import instant
+from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, kubeadm_config, talos_config
+from workflows.verify.edits.values import Path, at, differing, dotted
+from workflows.verify.objects import Object
+
+_TEMPLATE = ("spec", "template", "spec")
+_PAUSED = "cluster.x-k8s.io/paused"
+RESTART = timedelta(days=1)
+"""A `rollout.after` that is this near the present asks for a rollout now, and is taken to be later than any machine."""
+
+
+class Effect(Enum):
+    REPLACES = auto()
+    MAY_REPLACE = auto()
+    """It depends on the machines, which the manifests do not show."""
+    NOT_APPLIED = auto()
+    """The field configures machines, but the existing ones neither get it nor are replaced for it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Consequence:
+    effect: Effect
+    path: Path
+    text: str
+    """The field, and if that is not obvious, why it has this effect. It quotes no value that may be secret."""
+
+
+def consequences(item: Object, old: Object) -> list[Consequence]:
+    """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
+    if item.is_empty or old.is_empty:
+        return []
+    found = [*_of_fields(item, old), *_of_the_date(item, old), *_of_a_release(item, old)]
+    if item.adapter and item.kind in KUBEADM_CONFIG:
+        found += [*_of_kubeadm(item, old, item.adapter.config_path), *_of_certificates(item, old)]
+    elif item.adapter:
+        found += _of_talos(item, old, item.adapter)
+    return list(dict.fromkeys(found))
+
+
+def field_name(path: Path) -> str:
+    """Return a short name that ends at the first list index, because a Talos patch may hold secrets in its keys."""
+    head, bracket, _ = dotted(path).partition("]")
+    return head.removeprefix("spec.").removeprefix("template.spec.") + bracket
+
+
+def version_of(pool: Object) -> str:
+    return str(at(admitted(pool), *_version_path(pool)[1:]) or "")
+
+
+def _version_path(pool: Object) -> tuple[str, ...]:
+    return pool.adapter.version_path if pool.adapter else (*_TEMPLATE, "version")
+
+
+def _of_fields(item: Object, old: Object) -> Iterator[Consequence]:
+    for (path, now), (_, was) in zip(_compared(item), _compared(old), strict=True):
+        if now != was:
+            yield Consequence(Effect.REPLACES, path, f"{field_name(path)} {was or 'absent'} → {now or 'absent'}")
+
+
+def _compared(pool: Object) -> Iterator[tuple[Path, str]]:
+    """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
+    yield _version_path(pool), version_of(pool)
+    references = [(*_TEMPLATE, "bootstrap", "configRef"), (*_TEMPLATE, "infrastructureRef")]
+    for path in [pool.adapter.infrastructure_path] if pool.adapter else references:
+        if pool.root.at(*path, "apiVersion"):  # only its group counts
+            yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
+        else:
+            yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
+        yield from (((*path, key), pool.root.text(*path, key)) for key in ("kind", "name"))
+    if not pool.adapter:
+        secret, domain = (*_TEMPLATE, "bootstrap", "dataSecretName"), (*_TEMPLATE, "failureDomain")
+        yield secret, pool.root.text(*secret) or ('""' if pool.root.at(*secret) else "")  # a pointer, unlike the others
+        yield domain, pool.root.text(*domain)
+
+
+def _of_the_date(item: Object, old: Object) -> Iterator[Consequence]:
+    path, former = (
+        each.adapter.rollout_after_path if each.adapter else rollout_after_path(each.version) for each in (item, old)
+    )
+    now, was = item.root.text(*path), old.root.text(*former)
+    date = instant(now)
+    if not path or not now or now == was or (date and date == instant(was)):
+        return
+    if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= RESTART:
+        yield Consequence(Effect.REPLACES, path, f"{field_name(path)} {was or 'absent'} → {now}")
+    else:
+        text = f"{field_name(path)} is {now[:40]}: once that time has passed, every older machine is replaced"
+        yield Consequence(Effect.MAY_REPLACE, path, text)
+
+
+def _of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
+    """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
+    if (hold := _hold(old)) and not _hold(item):
+        text = f"{field_name(hold)} no longer holds it back: machines that an earlier change outdated are replaced"
+        yield Consequence(Effect.MAY_REPLACE, hold, text)
+
+
+def _hold(pool: Object) -> Path:
+    strategy = (*(pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)), "type")
+    holds: dict[Path, bool] = {
+        ("metadata", "annotations", _PAUSED): pool.annotation(_PAUSED) is not None,
+        ("spec", "paused"): at(pool.plain, "spec", "paused") is True,
+        strategy: pool.root.text(*strategy) == "OnDelete",
+    }
+    return next((path for path, is_set in holds.items() if is_set), ())
+
+
+def _of_certificates(item: Object, old: Object) -> Iterator[Consequence]:
+    (path, now), (_, was) = (_expiry_days(each) for each in (item, old))
+    if now and now != was and not (type(now) is type(was) is int and now < was):
+        text = f"{field_name(path)} is new or higher: machines whose certificates expire that soon are replaced"
+        yield Consequence(Effect.MAY_REPLACE, path, text)
+
+
+def _expiry_days(pool: Object) -> tuple[Path, Any]:
+    before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
+    path = ("spec", *before, "certificatesExpiryDays")
+    return path, at(pool.plain, *path)
+
+
+def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
+    new, was, version = kubeadm_config(item, old), kubeadm_config(old), version_of(item)
+
+    def differences(have: Any, *, first: bool) -> list[Path]:
+        wanted, had = (kubeadm.of_a_machine(each, version, first=first) for each in (new, have))
+        return list(differing(wanted, had, root))
+
+    of_joined, of_first = differences(was, first=False), differences(was, first=True)
+    first_goes = bool(of_first and differences(kubeadm.as_if_joined(was, new), first=False))
+    for path in of_joined:
+        spared = "" if first_goes else " (not the machine that ran kubeadm init, if it still exists)"
+        yield Consequence(Effect.REPLACES, path, field_name(path) + spared)
+    if first_goes and not of_joined:
+        text = (
+            f"{field_name(of_first[0])} has changed: the machine that ran kubeadm init is replaced if it still exists"
+        )
+        yield Consequence(Effect.MAY_REPLACE, of_first[0], text)
+    elif not of_joined:
+        rest = differing(kubeadm.without_in_place(new, version), kubeadm.without_in_place(was, version), root)
+        yield from (Consequence(Effect.NOT_APPLIED, path, field_name(path)) for path in rest)
+
+
+def _of_talos(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
+    for effect, root in (
+        (Effect.REPLACES, adapter.config_path),
+        (Effect.NOT_APPLIED, (*adapter.config_path[:-1], "init")),
+    ):
+        new, was = (talos_config(at(each.plain, *root) or {}) for each in (item, old))
+        yield from (Consequence(effect, path, field_name(path)) for path in differing(new, was, root))

@@ -1,0 +1,107 @@
+"""The forms in which Cluster API stores and compares a KubeadmConfigSpec.
+
+Sources: PrepareKubeadmConfigsForDiff, ComputeDesiredKubeadmConfig and the conversion webhook in Cluster API 1.14.
+"""
+
+from typing import Any
+
+from guards.talos.versions import minor
+from workflows.verify.edits.values import at, entries, put, seconds, with_defaults
+
+CLUSTER, INIT, JOIN = "clusterConfiguration", "initConfiguration", "joinConfiguration"
+HEALTH_TIMEOUT = ("timeouts", "controlPlaneComponentHealthCheckSeconds")
+_NOT_COMPARED = (
+    (CLUSTER, "controlPlaneEndpoint"),
+    (JOIN, "discovery"),
+    (INIT, *HEALTH_TIMEOUT),
+    (JOIN, *HEALTH_TIMEOUT),
+)
+_PULL = {"nodeRegistration": {"imagePullPolicy": "IfNotPresent"}}
+_EARLIER_DEFAULTS = {"format": "cloud-config", INIT: _PULL, JOIN: _PULL}
+"""What webhooks wrote before Cluster API 1.11. Writing them out, or dropping them, is no change."""
+
+_HEALTH_IN_V1BETA1, _DISCOVERY_IN_V1BETA1 = (
+    (CLUSTER, "apiServer", "timeoutForControlPlane"),
+    (JOIN, "discovery", "timeout"),
+)
+_NOT_IN_V1BETA2 = (
+    *((part, field) for part in (CLUSTER, INIT, JOIN) for field in ("apiVersion", "kind")),
+    *((CLUSTER, field) for field in ("networking", "kubernetesVersion", "clusterName")),
+    ("useExperimentalRetryJoin",),
+    _HEALTH_IN_V1BETA1,
+    _DISCOVERY_IN_V1BETA1,
+)
+_FALSE_IS_ABSENT = {"readOnly", "append", "strict", "unsafeSkipCAVerification", "insecureSkipTLSVerify"}
+"""The booleans that are not pointers in v1beta1."""
+ARGUMENTS = ("extraArgs", "kubeletExtraArgs")
+
+
+def from_v1beta1(config: Any, stored: Any) -> Any:
+    """Return the configuration in v1beta2. `stored` is what it replaces, whose timeouts the conversion restores."""
+    found = _converted(config)
+    for part in (INIT, JOIN):
+        found = put(found, (part, "timeouts"), at(stored, part, "timeouts"))
+    health, discovery = (seconds(at(config, *path)) for path in (_HEALTH_IN_V1BETA1, _DISCOVERY_IN_V1BETA1))
+    if health is not None:
+        found = put(found, (INIT, *HEALTH_TIMEOUT), health)
+    if discovery is not None:
+        found = put(found, (JOIN, "timeouts", "tlsBootstrapSeconds"), discovery)
+    if (health, discovery) != (None, None):
+        found = put(found, (JOIN, *HEALTH_TIMEOUT), health)
+    for path in _NOT_IN_V1BETA2:
+        found = put(found, path, None)
+    return found
+
+
+def _converted(value: Any, name: str = "") -> Any:
+    if isinstance(value, list):
+        return [_converted(each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    if name in ARGUMENTS:
+        return [{"name": key, "value": value[key]} for key in sorted(value) if value[key] is not None]
+    found = {key: _converted(each, key) for key, each in value.items() if each or key not in _FALSE_IS_ABSENT}
+    return put(found, ("ttl",), None) | {"ttlSeconds": seconds(found["ttl"])} if "ttl" in found else found
+
+
+def typed(config: Any) -> Any:
+    """Return the configuration without the differences that its Go type, or Cluster API's comparison, does not keep."""
+    return without_empty(with_defaults(entries(config), _EARLIER_DEFAULTS))
+
+
+def without_empty(value: Any, name: str = "") -> Any:
+    if isinstance(value, list):
+        return [each if name in ARGUMENTS else without_empty(each) for each in value]
+    if not isinstance(value, dict):
+        return value
+    found = {key: without_empty(each, key) for key, each in value.items()}
+    return {key: each for key, each in found.items() if not _is_absent(key, each)}
+
+
+def _is_absent(name: str, value: Any) -> bool:
+    if value == []:
+        return name != "taints"  # without the field, kubeadm taints a control-plane Node
+    if value == {}:
+        return name != "valueFrom"  # a pointer in Kubernetes' own type
+    return value in (None, "") or (name in ("bindPort", "divisor") and value in (0, "0"))
+
+
+def of_a_machine(config: Any, version: str, *, first: bool) -> Any:
+    """Return what the control plane compares for its first machine, which ran `kubeadm init`, or for any other."""
+    for path in _NOT_COMPARED:
+        config = put(config, path, None)
+    return put(without_in_place(config, version), (JOIN if first else INIT,), None)
+
+
+def without_in_place(config: Any, version: str) -> Any:
+    """Return the part of a control plane's configuration that only a new machine can get."""
+    if (1, 31) <= (minor(version) or (0, 0)) < (1, 36):
+        config = with_defaults(config, {CLUSTER: {"featureGates": {"ControlPlaneKubeletLocalMode": True}}})
+    return typed(put(config, (CLUSTER, "dns"), None))
+
+
+def as_if_joined(config: Any, wanted: Any) -> Any:
+    """Return the first machine's configuration as that of a later one. The machine also stays if that is `wanted`."""
+    join = {key: at(config, INIT, key) for key in ("timeouts", "patches", "skipPhases", "nodeRegistration")}
+    join["controlPlane"] = {"localAPIEndpoint": at(config, INIT, "localAPIEndpoint")}
+    return put(config, (JOIN,), join | {"caCertPath": at(wanted, JOIN, "caCertPath")})

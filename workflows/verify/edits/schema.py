@@ -1,0 +1,149 @@
+"""Check a spec against the schema of its CRD, and apply the schema's defaults. No message quotes a value."""
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
+from importlib.resources import files
+from typing import Any
+
+from workflows.verify.edits.values import Path, dotted, entries, is_open
+
+Schema = dict[str, Any]
+
+_TYPES: dict[str, tuple[type, str]] = {
+    "object": (dict, "a mapping"),
+    "array": (list, "a list"),
+    "string": (str, "a string"),
+    "integer": (int, "a whole number"),
+    "boolean": (bool, "true or false"),
+}
+_SIZES: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
+
+
+@dataclass(frozen=True, slots=True)
+class Objection:
+    """A reason for the API server to reject an object."""
+
+    path: Path
+    problem: str
+    """Completes a sentence that begins with the field's path."""
+    is_certain: bool = True
+    """False if it depends on the release or the feature gates of the installed provider."""
+    rule: str = "malformed"
+
+    def __str__(self) -> str:
+        return f"{dotted(self.path)} {self.problem}"
+
+
+@cache
+def _schemas() -> dict[str, dict[str, Schema]]:
+    """Return the schema of each kind's spec, by kind and API version."""
+    stored = json.loads(files(__package__).joinpath("schemas.json").read_text())
+    named: dict[str, Schema] = stored["schemas"]
+    for schema in named.values():
+        schema |= {key: named[schema[key]] for key in ("items", "additionalProperties") if key in schema}
+        if "properties" in schema:
+            schema["properties"] = {key: named[name] for key, name in schema["properties"].items()}
+    found: dict[str, dict[str, Schema]] = {}
+    for key, name in stored["kinds"].items():
+        kind, version = key.split("/")
+        found.setdefault(kind, {})[version] = named[name]
+    return found
+
+
+def schema_of(kind: str, version: str) -> Schema:
+    """Return the schema of a spec. Empty, which admits anything, if it is unknown."""
+    return _schemas().get(kind, {}).get(version, {})
+
+
+def defaulted(schema: Schema, value: Any, *, filled: bool = False) -> Any:
+    """Return the value without its null fields, and with the schema's defaults.
+
+    `filled` also adds the required fields, empty, as a webhook does whose Go types never omit them.
+    """
+    if isinstance(value, list) and "items" in schema:
+        return [defaulted(schema["items"], each, filled=filled) for each in value]
+    if not (isinstance(value, dict) and (fields := schema.get("properties"))):
+        return value
+    found = {key: each["default"] for key, each in fields.items() if "default" in each}
+    found |= {key: _TYPES[fields[key]["type"]][0]() for key in schema.get("required", ()) if filled}
+    found |= {key: each for key, each in value.items() if each is not None}
+    return {key: defaulted(fields.get(key, {}), each, filled=filled) for key, each in found.items()}
+
+
+def objections(kind: str, version: str, spec: Any) -> Iterator[Objection]:
+    others = [each for name, each in _schemas().get(kind, {}).items() if name != version]
+    return _objections(schema_of(kind, version), others, spec, ("spec",))
+
+
+def _objections(schema: Schema, others: list[Schema], value: Any, path: Path) -> Iterator[Objection]:
+    """`others` are the schemas of the same path in the kind's other API versions."""
+    if not schema or is_open(value):
+        return
+    if problem := _wrong_type(schema, value) or _wrong_size(schema, value) or _wrong_value(schema, value):
+        yield Objection(path, problem)
+    elif isinstance(value, list):
+        for number, each in enumerate(value):
+            yield from _objections(schema.get("items", {}), _below(others, "items"), each, (*path, number))
+    elif isinstance(value, dict):
+        yield from (Objection((*path, key), "is required") for key in schema.get("required", ()) if key not in value)
+        fields = schema.get("properties", {})
+        for key, each in value.items():
+            if fields and key not in fields:
+                yield _unknown(fields, others, (*path, key))
+            elif each is not None:
+                field = fields.get(key) or schema.get("additionalProperties", {})
+                yield from _objections(field, _below(others, "properties", key), each, (*path, key))
+
+
+def _below(schemas: list[Schema], *path: str) -> list[Schema]:
+    return [found for each in schemas if (found := entries(each, *path))]
+
+
+def _unknown(fields: dict[str, Schema], others: list[Schema], path: Path) -> Objection:
+    """A field that this release does not know may be one of a later release, unless it is known from elsewhere."""
+    name = str(path[-1])
+    if _below(others, "properties", name):
+        return Objection(path, "belongs to another API version")
+    if parent := next((key for key, each in fields.items() if name in each.get("properties", ())), None):
+        return Objection(path, f"belongs below {parent}")
+    return Objection(path, "is not a known field", is_certain=False)
+
+
+def _wrong_type(schema: Schema, value: Any) -> str:
+    if "x-kubernetes-int-or-string" in schema:
+        return "" if type(value) in (int, str) else "must be a whole number or a string"
+    wanted, name = _TYPES.get(schema.get("type", ""), (type(value), ""))
+    is_whole = wanted is int and isinstance(value, float) and value.is_integer()
+    return "" if type(value) is wanted or is_whole else f"must be {name}"
+
+
+def _wrong_size(schema: Schema, value: Any) -> str:
+    if unit := _SIZES.get(type(value)):
+        if len(value) < schema.get(f"min{unit}", 0):
+            return "is too short" if value else "must not be empty; leave it out"
+        return "is too long" if len(value) > schema.get(f"max{unit}", len(value)) else ""
+    if type(value) is int and value < schema.get("minimum", value):
+        return f"must be {schema['minimum']} or more"
+    return f"must be {schema['maximum']} or less" if type(value) is int and value > schema.get("maximum", value) else ""
+
+
+def _wrong_value(schema: Schema, value: Any) -> str:
+    if "enum" in schema and value not in schema["enum"]:
+        return f"must be one of {', '.join(schema['enum'])}"
+    if schema.get("format") == "date-time" and instant(value) is None:
+        return "must be a time such as 2030-01-31T12:00:00Z"
+    if isinstance(value, str) and not re.search(schema.get("pattern", ""), value):
+        return "is not of the required form"
+    return ""
+
+
+def instant(value: Any) -> datetime | None:
+    try:
+        found = datetime.fromisoformat(str(value))
+    except ValueError:
+        return None
+    return found if found.tzinfo else None

@@ -1,0 +1,83 @@
+"""A manifest's spec as the API server stores it: after the mutating webhook, the defaults and the conversion."""
+
+from typing import Any
+
+from guards.kube.access import CLUSTER
+from workflows.verify.edits import kubeadm
+from workflows.verify.edits.schema import defaulted, schema_of
+from workflows.verify.edits.values import at, entries, put, with_defaults
+from workflows.verify.objects import Object
+
+KUBEADM_CONFIG = {
+    "KubeadmControlPlane": ("kubeadmConfigSpec",),
+    "KubeadmControlPlaneTemplate": ("template", "spec", "kubeadmConfigSpec"),
+    "KubeadmConfigTemplate": ("template", "spec"),
+}
+"""Where in its spec each kind has a KubeadmConfigSpec."""
+_VERSION = {
+    "KubeadmControlPlane": ("version",),
+    "TalosControlPlane": ("version",),
+    "MachineDeployment": ("template", "spec", "version"),
+}
+_TYPE = {"type": "RollingUpdate"}
+_ROLLOUT = {"rollout": {"strategy": _TYPE | {"rollingUpdate": {"maxSurge": 1}}}}
+_OF_TEMPLATE = ("template", "spec", "rollout")
+_LABELS = {"cluster.x-k8s.io/cluster-name": "any"}
+_SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
+_ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
+    ("KubeadmControlPlane", "v1beta2"): _ROLLOUT,
+    ("MachineDeployment", "v1beta2"): _ROLLOUT | _SELECTOR,
+    ("MachineDeployment", "v1beta1"): {"strategy": _TYPE} | _SELECTOR,
+    ("KubeadmControlPlaneTemplate", "v1beta1"): {"template": {"spec": {"rolloutStrategy": _TYPE}}},
+}
+"""The fields that a webhook or the conversion adds before the schema is checked."""
+
+
+def is_of_cluster_api(item: Object) -> bool:
+    return f".{item.group}".endswith(f".{CLUSTER.group}")
+
+
+def admitted(item: Object) -> dict[str, Any]:
+    """Return the spec as the schema is checked against it, in the manifest's API version."""
+    spec = defaulted(
+        schema_of(item.kind, item.version), entries(item.plain, "spec"), filled=item.kind == "TalosControlPlane"
+    )
+    spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((item.kind, item.version), {}))
+    if (path := _VERSION.get(item.kind)) and isinstance(version := at(spec, *path), str) and version[:1].isdecimal():
+        spec = put(spec, path, f"v{version}")
+    if item.kind == "KubeadmControlPlane" and item.adapter and entries(spec, *item.adapter.strategy_path[1:]):
+        spec = put(spec, (*item.adapter.strategy_path[1:], "type"), "RollingUpdate")  # whatever was written
+    return entries(spec)
+
+
+def kubeadm_config(item: Object, old: Object | None = None) -> Any:
+    """Return the object's KubeadmConfigSpec in v1beta2, when it is applied over `old`."""
+    config = entries(admitted(item), *KUBEADM_CONFIG[item.kind])
+    return kubeadm.from_v1beta1(config, old and kubeadm_config(old)) if item.version == "v1beta1" else config
+
+
+def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
+    """Return a template's spec, with its bootstrap configuration in a form that is equal if its meaning is."""
+    spec = admitted(item)
+    if item.kind in KUBEADM_CONFIG:
+        spec = put(spec, KUBEADM_CONFIG[item.kind], kubeadm.typed(kubeadm_config(item, old)))
+    if item.kind == "TalosConfigTemplate":
+        spec = put(spec, ("template", "spec"), talos_config(at(spec, "template", "spec")))
+    if (
+        old
+        and item.kind == "KubeadmControlPlaneTemplate"
+        and at(old.plain, "spec", *_OF_TEMPLATE) == _ROLLOUT["rollout"]
+    ):
+        spec = with_defaults(spec, put({}, _OF_TEMPLATE, _ROLLOUT["rollout"]))  # an earlier default may be dropped
+    return spec
+
+
+def talos_config(config: Any, name: str = "") -> Any:
+    """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
+    if isinstance(config, list):
+        return [talos_config(each) for each in config]
+    if name == "value" or not isinstance(config, dict):  # a patch's value is raw JSON
+        return config
+    found = {key: talos_config(each, key) for key, each in config.items()}
+    pointers = ("value", "imageFactory")
+    return {key: each for key, each in found.items() if each is not None and (each not in ("", {}) or key in pointers)}

@@ -1,0 +1,73 @@
+"""Operations on the plain data of a manifest, which may have any shape."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from guards.shared.durations import go_seconds
+
+Path = tuple[str | int, ...]
+_OPEN = ("${", "ENC[", "<path:")
+"""Mark a variable of Flux or clusterctl, a value that SOPS encrypted, and one of Argo CD's Vault plugin."""
+
+
+def at(value: Any, *path: str | int) -> Any:
+    """Return the value at the path, or None if there is none."""
+    for key in path:
+        in_list = isinstance(value, list) and isinstance(key, int) and key < len(value)
+        value = value[key] if in_list else value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def entries(value: Any, *path: str | int) -> dict[str, Any]:
+    return found if isinstance(found := at(value, *path), dict) else {}
+
+
+def items(value: Any, *path: str | int) -> list[Any]:
+    return found if isinstance(found := at(value, *path), list) else []
+
+
+def put(value: Any, path: tuple[str, ...], content: Any) -> Any:
+    """Return a copy with `content` at the path. None removes the field."""
+    if not path:
+        return content
+    changed = put(at(value, path[0]), path[1:], content)
+    if changed is None:
+        return {key: each for key, each in value.items() if key != path[0]} if isinstance(value, dict) else value
+    return entries(value) | {path[0]: changed}
+
+
+def with_defaults(value: Any, defaults: Any) -> Any:
+    if isinstance(value, dict) and isinstance(defaults, dict):
+        return value | {key: with_defaults(value.get(key), each) for key, each in defaults.items()}
+    return defaults if value in (None, "") else value
+
+
+def seconds(value: Any) -> Any:
+    """Return the seconds of a Go duration, and any other value as it is."""
+    with suppress(ValueError):
+        return int(go_seconds(value)) if isinstance(value, str) and value != "0" else value
+    return value
+
+
+def is_open(value: Any) -> bool:
+    """Return whether something replaces this value before it is applied."""
+    return isinstance(value, str) and any(mark in value for mark in _OPEN)
+
+
+def differing(new: Any, old: Any, path: Path = ()) -> Iterator[Path]:
+    """Yield the path of each difference. A field that is null counts as absent."""
+    if type(new) is not type(old):
+        yield path
+    elif isinstance(new, dict):
+        for key in new | old:
+            yield from differing(new.get(key), old.get(key), (*path, key))
+    elif isinstance(new, list) and len(new) == len(old):  # after an insertion, all later items would differ
+        for number, (one, other) in enumerate(zip(new, old, strict=True)):
+            yield from differing(one, other, (*path, number))
+    elif new != old:
+        yield path
+
+
+def dotted(path: Path) -> str:
+    return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in path).removeprefix(".")

@@ -1,0 +1,204 @@
+"""What the validating webhooks of Cluster API 1.14 and of the Talos providers reject, beyond the schemas."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any
+
+from guards.core.gate.machines.versions import numbers
+from guards.kube.capi.rows import deployment_strategy_path
+from guards.shared.naming import CLUSTER_LABEL
+from workflows.verify.edits import kubeadm, schema
+from workflows.verify.edits.kubeadm import CLUSTER, HEALTH_TIMEOUT, INIT, JOIN
+from workflows.verify.edits.schema import Objection
+from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, is_of_cluster_api, kubeadm_config
+from workflows.verify.edits.values import Path, at, entries, is_open, items
+from workflows.verify.objects import Object
+
+DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
+_DURATION = r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)"
+_FORMS = {
+    r"(\.node\w+Timeout|\.retryPeriod|\.minHealthyPeriod|\.timeoutForControlPlane|discovery\.timeout|\.\d+\.ttl)$": (
+        _DURATION,
+        "must be a duration such as 10m",
+    ),
+    r"bootstrapTokens\.\d+\.token$": (r"[a-z0-9]{6}\.[a-z0-9]{16}", "must be a bootstrap token"),
+    r"machineNaming(Strategy)?\.template$": (r".*\{\{ \.random \}\}.*", "must contain {{ .random }}"),
+    r"(dns|etcd\.local)\.imageTag$": (r"[-\w.]*", "must be an image tag"),
+    r"\.(maxUnavailable|maxInFlight)$": (r"-?\d+%", "must be a whole number or a percentage"),
+}
+"""Strings whose form the schema does not state: a pattern for the path, one for the value, and the problem."""
+_FIXED_IN_KUBEADM = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
+"""The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
+_CA_DAYS = 3650
+_LABELS = ("spec", "template", "metadata", "labels")
+
+
+def objections(item: Object, old: Object | None) -> list[Objection]:
+    """Return why the API server rejects `item` when it is applied over `old`, without what was so before."""
+    if not is_of_cluster_api(item) or not (schema.schema_of(item.kind, item.version) or item.is_machine_template):
+        return []
+    if old and (old.version, at(old.plain, "spec")) == (item.version, at(item.plain, "spec")):
+        return []
+    earlier = set(_of_object(old)) if old else set()
+    found = [each for each in _of_object(item, old) if each not in earlier]
+    if old and item.kind == "KubeadmControlPlane":
+        found += _of_kubeadm_update(item, old)
+    elif old and item.kind == "MachineDeployment":
+        found += _of_dropped_labels(item, old)
+    return found
+
+
+def _of_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
+    spec = admitted(item)
+    if item.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
+        if item.version == "v1beta2" and at(spec, "template", "metadata") == {}:
+            yield Objection(("spec", "template", "metadata"), "must not be empty; leave it out", is_certain=False)
+        return
+    yield from schema.objections(item.kind, item.version, spec)
+    yield from _of_strings(spec, ("spec",))
+    if item.kind in KUBEADM_CONFIG:
+        yield from _of_kubeadm(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
+    if item.kind == "KubeadmControlPlane":
+        yield from _of_kubeadm_control_plane(item)
+    elif item.kind == "MachineDeployment":
+        yield from _of_machine_deployment(item)
+    elif item.kind == "TalosControlPlane":
+        yield from _of_talos_control_plane(spec)
+    for path in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
+        for taints in (each for each in ((*path, "taints"), (*path, "spec", "taints")) if at(spec, *each)):
+            yield _gated(("spec", *taints), "MachineTaintPropagation")
+
+
+def _gated(path: Path, gate: str) -> Objection:
+    return Objection(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
+
+
+def _of_strings(value: Any, path: Path) -> Iterator[Objection]:
+    if isinstance(value, str) and not is_open(value):
+        written = ".".join(map(str, path))
+        forms = (form for field, form in _FORMS.items() if re.search(field, written))
+        yield from (Objection(path, problem) for pattern, problem in forms if not re.fullmatch(pattern, value))
+    elif path[-1] not in (*kubeadm.ARGUMENTS, "metadata", "value"):  # their keys are the user's
+        children: list[tuple[str | int, Any]] = [*entries(value).items(), *enumerate(items(value))]
+        for key, each in children:
+            yield from _of_strings(each, (*path, key))
+
+
+def _of_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
+    yield from _of_alternatives(config, root)
+    components = (
+        (CLUSTER, "apiServer"),
+        (CLUSTER, "controllerManager"),
+        (CLUSTER, "scheduler"),
+        (CLUSTER, "etcd", "local"),
+    )
+    keys = {(*each, "extraArgs"): "name" for each in components} | {("files",): "path"}
+    for path, key in (keys | {(each, "nodeRegistration", "kubeletExtraArgs"): "name" for each in (INIT, JOIN)}).items():
+        if any(count > 1 for count in Counter(str(at(each, key)) for each in items(config, *path)).values()):
+            yield Objection((*root, *path), f"has two items with the same {key}")
+    for number, each in enumerate(items(config, "diskSetup", "partitions") if item.version == "v1beta2" else ()):
+        if (at(each, "layout") is None) == (at(each, "diskLayout") is None):
+            yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
+    if at(config, "format") == "ignition":
+        yield _gated((*root, "format"), "KubeadmBootstrapFormatIgnition")
+    elif at(kubeadm.typed(config), "ignition"):
+        yield Objection((*root, "ignition"), "needs format: ignition")
+    if item.kind != "KubeadmConfigTemplate":
+        if at(config, INIT, *HEALTH_TIMEOUT) != at(config, JOIN, *HEALTH_TIMEOUT):
+            yield Objection((*root, JOIN, *HEALTH_TIMEOUT), f"must equal that of {INIT}")
+        days, limit = (at(config, CLUSTER, f"{each}ValidityPeriodDays") for each in ("certificate", "caCertificate"))
+        if type(days) is int and days > (limit if type(limit) is int else _CA_DAYS):
+            yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
+
+
+def _of_alternatives(config: Any, root: Path) -> Iterator[Objection]:
+    def each_of(*path: str) -> list[Path]:
+        return [(*path, number) for number in range(len(items(config, *path)))]
+
+    alternatives = (
+        (each_of("files"), "content", "contentFrom"),
+        (each_of("users"), "passwd", "passwdFrom"),
+        ([(CLUSTER, "etcd")], "local", "external"),
+        ([(JOIN, "discovery", "file", "kubeConfig", "user")], "authProvider", "exec"),
+    )
+    for paths, one, other in alternatives:
+        for path in (each for each in paths if at(config, *each, one) and at(config, *each, other)):
+            yield Objection((*root, *path), f"must not have both {one} and {other}")
+
+
+def _of_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
+    assert item.adapter
+    config, replicas = kubeadm_config(item), at(item.plain, "spec", "replicas")
+    if type(replicas) is int and (replicas < 1 or (replicas % 2 == 0 and not at(config, CLUSTER, "etcd", "external"))):
+        yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
+    surge = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
+    if item.root.text(*surge).isdecimal() and item.root.text(*surge) not in ("0", "1"):
+        yield Objection(surge, "must be 0 or 1")
+    if item.version == "v1beta1":  # the schema of v1beta2 requires them
+        path = item.adapter.infrastructure_path
+        given = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
+        given["apiVersion"] = given["apiVersion"].rpartition("/")[0]
+        yield from (Objection((*path, key), "is missing or incomplete") for key, text in given.items() if not text)
+
+
+def _of_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
+    root = ("spec", "kubeadmConfigSpec", CLUSTER)
+    config, before = kubeadm.without_empty(kubeadm_config(item, old)), kubeadm.without_empty(kubeadm_config(old))
+    for part in (each for each in (CLUSTER, INIT, JOIN) if at(before, each) and not at(config, each)):
+        yield Objection(
+            (*root[:-1], part), "must keep at least one field in a control plane that exists", rule="immutable"
+        )
+    new, was = entries(config, CLUSTER), entries(before, CLUSTER)
+    fixed = "must not change in a control plane that exists"
+    for field in _FIXED_IN_KUBEADM:
+        if new.get(field) != was.get(field):
+            yield Objection(
+                (*root, field), fixed, not any(is_open(each.get(field)) for each in (new, was)), "immutable"
+            )
+    if bool(at(new, "etcd", "external")) != bool(at(was, "etcd", "external")):
+        yield Objection((*root, "etcd"), "must not change between local and external", rule="immutable")
+    tag, former = (numbers(str(at(each, "dns", "imageTag") or "")) for each in (new, was))
+    if tag and former and tag < former and not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
+        yield Objection((*root, "dns", "imageTag"), "must not go back to an older CoreDNS", rule="immutable")
+
+
+def _of_machine_deployment(item: Object) -> Iterator[Objection]:
+    spec, template = admitted(item), ("spec", "template", "spec")
+    if item.root.text("spec", "clusterName") != item.root.text(*template, "clusterName"):
+        yield Objection((*template, "clusterName"), "must equal spec.clusterName")
+    if not any(entries(item.plain, *template, "bootstrap").values()):
+        yield Objection((*template, "bootstrap"), "must have configRef or dataSecretName")
+    update = (*deployment_strategy_path(item.version), "rollingUpdate")
+    if at(item.plain, *update, "maxSurge") == 0 and not at(item.plain, *update, "maxUnavailable"):
+        yield Objection(update, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
+    labels = entries(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
+    wanted = entries(spec, "selector", "matchLabels")
+    matches = [labels.get(key) == value or is_open(value) for key, value in wanted.items() if key != CLUSTER_LABEL]
+    for number, each in enumerate(items(spec, "selector", "matchExpressions")):
+        key, operator, values = str(at(each, "key")), at(each, "operator"), items(each, "values")
+        if operator not in (("In", "NotIn") if values else ("Exists", "DoesNotExist")):
+            yield Objection(
+                ("spec", "selector", "matchExpressions", number), "has an operator that does not fit its values"
+            )
+        elif key != CLUSTER_LABEL:
+            matches.append((labels.get(key) in values if values else key in labels) == (operator in ("In", "Exists")))
+    if not all(matches):
+        yield Objection(_LABELS, "must match spec.selector")
+
+
+def _of_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
+    """A client-side apply removes the whole mapping, with the labels that the webhook added for the selector."""
+    if (
+        old.root.at(*_LABELS)
+        and not item.root.at(*_LABELS)
+        and not item.root.entries("spec", "selector", "matchLabels")
+    ):
+        yield Objection(
+            _LABELS, "also holds the labels of the default selector, so write `labels: {}`", is_certain=False
+        )
+
+
+def _of_talos_control_plane(spec: Any) -> Iterator[Objection]:
+    if at(spec, "rolloutStrategy", "type") not in (None, "", "RollingUpdate", "OnDelete"):
+        yield Objection(("spec", "rolloutStrategy", "type"), "must be RollingUpdate or OnDelete")

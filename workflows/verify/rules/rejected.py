@@ -1,0 +1,38 @@
+"""Detect a new or edited pool or template that the API server rejects, or that its controller can never satisfy."""
+
+from collections.abc import Iterator
+
+from workflows.verify.edits.schema import Objection
+from workflows.verify.edits.values import at
+from workflows.verify.edits.webhooks import objections
+from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.objects import Object
+from workflows.verify.rules.changes import both
+from workflows.verify.rules.groups import old_shapes
+from workflows.verify.tree import Applied, Tree
+
+
+def rejected(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    return (reported(item, found) for (_, item), found in objected(tree, before))
+
+
+def endless(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield each new empty list in a Talos control plane. Its machines' TalosConfigs lose it, so none ever matches."""
+    for (_, item), (_, old) in both(tree, before):
+        root = item.adapter.config_path if item.adapter and item.adapter.uses_talos else ()
+        for key, node in item.root.entries(*root).items() if root else ():
+            if node.value == [] and at(old.plain, *root, key) != []:
+                text = f"{key} is an empty list: the provider would replace every machine again and again; leave it out"
+                yield finding("talos-patch", item, node.place, text)
+
+
+def reported(item: Object, found: Objection) -> Finding:
+    if found.is_certain:
+        return finding(found.rule, item, item.place(*found.path), f"{found}: the API server rejects the object")
+    return warning(found.rule, item, item.place(*found.path), f"{found}: the API server may reject the object")
+
+
+def objected(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Objection]]:
+    earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in both(tree, before)}
+    for applier, item in (each for each in tree.judged if each[1].judged and not any(old_shapes(each[1]))):
+        yield from (((applier, item), each) for each in objections(item, earlier.get((id(applier), id(item)))))
