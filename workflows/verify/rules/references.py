@@ -101,7 +101,9 @@ def _reference(item: Object, *path: str | int) -> Iterator[Reference]:
     node = item.root.at(*path)
     if node is not None:
         group = node.text("apiGroup") or node.text("apiVersion").rpartition("/")[0]
-        namespace = node.text("namespace") or item.namespace
+        # Cluster API stores its pools in v1beta2, whose references have no namespace.
+        is_dropped = item.version == "v1beta1" and (item.is_machine_kind or item.kind == "KubeadmControlPlane")
+        namespace = ("" if is_dropped and item.namespace else node.text("namespace")) or item.namespace
         yield Reference(item, item.place(*path, "name"), group, node.text("kind"), namespace, node.text("name"))
 
 
