@@ -31,7 +31,7 @@ def version_format(successor: Successor) -> Iterator[Finding]:
     version = successor.version.text()
     if re.match(r"[vV]?\d", version) and not _VERSION.fullmatch(version) and "${" not in version:
         text = f"version is {version[:40]!r}, expected vX.Y.Z such as v1.36.1"
-        # Cluster API accepts vX.Y for a MachineDeployment. Only Talos makes an image tag of it.
+        # Only Talos makes an image tag of vX.Y. That the API server rejects a new one is a rule of `verify`.
         if _TOLERATED.fullmatch(version) and not successor.is_control_plane and not successor.uses_talos:
             yield Finding(Level.WARNING, successor.pool, successor.version, text)
         else:

@@ -2,20 +2,24 @@
 
 from collections.abc import Iterator
 
+from guards.kube.access import CLUSTER
 from workflows.plan.changes import Place, place_of
-from workflows.verify.edits.effect import Effect, consequences
+from workflows.verify.edits.effect import Effect, consequences, of_a_release
+from workflows.verify.edits.webhooks import objections
 from workflows.verify.findings import Finding, warning
 from workflows.verify.rules.changes import both
-from workflows.verify.rules.rejected import objected, reported
+from workflows.verify.rules.groups import old_shapes
+from workflows.verify.rules.rejected import reported
 from workflows.verify.tree import Tree
 
 
 def doubts(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
-    for (applier, item), (_, old) in both(after, before):
-        found = consequences(item, old) if item.is_pool else []
+    pairs = [(applied, old) for applied, (_, old) in both(after, before) if old.is_pool or old.is_a(CLUSTER)]
+    for (applier, item), old in pairs:
+        found = consequences(item, old) if item.is_pool else list(of_a_release(item, old))
         if not any(each.effect is Effect.REPLACES for each in found):
             for each in (one for one in found if one.effect is Effect.MAY_REPLACE):
                 yield place_of(after, (applier, item)), warning("unread", item, item.place(*each.path), each.text)
-    for (applier, item), objection in objected(after, before):
-        if item.is_pool and not objection.is_certain:
-            yield place_of(after, (applier, item)), reported(item, objection)
+        for objection in () if any(old_shapes(item)) else objections(item, old):
+            if not objection.is_certain:
+                yield place_of(after, (applier, item)), reported(item, objection)

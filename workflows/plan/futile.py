@@ -8,12 +8,14 @@ from guards.kube.access import BOOTSTRAP, SIDERO
 from workflows.plan.changes import Place, place_of, renamed
 from workflows.plan.commit import Change
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.effect import Effect, consequences, field_name
-from workflows.verify.edits.values import Path, at, differing, entries, items
+from workflows.verify.edits.effect import Effect, consequences, field_name, pause_of
+from workflows.verify.edits.kubeadm import arguments_at, is_reordered
+from workflows.verify.edits.stored import comparable
+from workflows.verify.edits.values import Path, at, differing
 from workflows.verify.findings import Finding, warning
 from workflows.verify.objects import Object, grouped, same_namespace
 from workflows.verify.rules.changes import both, edited, is_immutable
-from workflows.verify.rules.references import references_of, referred
+from workflows.verify.rules.references import TEMPLATE, references_of, referred, secrets_of
 from workflows.verify.tree import PLACEHOLDER, Tree
 
 RULE = "no-effect"
@@ -27,6 +29,7 @@ def futile(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) 
     for (applier, item), (had, old) in (each for each in pairs if each[0][1].is_pool and not each[0][1].is_empty):
         names = {(each.pool.kind, each.pool.name) for each in rolled.get(place_of(after, (applier, item)), ())}
         if (item.kind, item.name) in names:
+            yield from _postponed(item)
             yield from _same_content(renamed(after, before, (applier, item), (had, old)))
         else:
             yield from _not_compared(item, old)
@@ -43,7 +46,8 @@ def futile(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) 
 def _changed(item: Object, old: Object) -> list[Path]:
     """Return what has changed in an object that may configure a machine when it is created, and not afterwards."""
     if item.group == BOOTSTRAP and not is_immutable(item):
-        return edited(item, old)
+        new, was = comparable(item, old), comparable(old)
+        return [arguments_at(each) or each for each in edited(item, old) if not is_reordered(new, was, each[1:])]
     fields: list[Path] = [("data",), ("stringData",)] if item.kind == "Secret" else []
     if item.group == SIDERO:
         fields = [("spec",)] if item.kind == "Environment" else [("spec", key) for key in SERVER_KEYS]
@@ -53,27 +57,24 @@ def _changed(item: Object, old: Object) -> list[Path]:
 def _inputs(tree: Tree, applier: Applier, pool: Object) -> list[Object]:
     """Return the objects from which a new machine of the pool is made."""
 
-    def named(kind: str, name: object) -> list[Object]:
+    def named(kind: str, name: str) -> list[Object]:
         found = tree.meant(
-            applier, str(name), lambda one: one.kind == kind and same_namespace(one.namespace, pool.namespace)
+            applier, name, lambda one: one.kind == kind and same_namespace(one.namespace, pool.namespace)
         )
         return [each for _, each in found]
 
     found = [each for _, each in referred(tree, applier, pool)]
-    specs = [
-        entries(pool.plain, "spec", "kubeadmConfigSpec"),
-        *(entries(each.plain, "spec", "template", "spec") for each in found),
-    ]
-    for spec in specs:
-        sources = [
-            at(each, "contentFrom") or at(each, "passwdFrom") for each in items(spec, "files") + items(spec, "users")
-        ]
-        found += [each for source in sources if source for each in named("Secret", at(source, "secret", "name"))]
-        for host in named("ServerClass", at(spec, "serverClassRef", "name")) + named(
-            "Server", at(spec, "serverRef", "name")
-        ):
+    for item in (pool, *found):
+        found += [each for name in secrets_of(item) for each in named("Secret", name)]
+        server_class, server = (item.root.text(*TEMPLATE, key, "name") for key in ("serverClassRef", "serverRef"))
+        for host in named("ServerClass", server_class) + named("Server", server):
             found += [host, *named("Environment", host.root.text("spec", "environmentRef", "name") or "default")]
     return found
+
+
+def _postponed(pool: Object) -> Iterator[Finding]:
+    if path := pause_of(pool):
+        yield warning(RULE, pool, pool.place(*path), "is paused, so no machine is replaced until that ends")
 
 
 def _not_compared(pool: Object, old: Object) -> Iterator[Finding]:

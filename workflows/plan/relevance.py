@@ -1,22 +1,28 @@
 """Separate the build and parse problems that can affect a Cluster API object from those of other applications."""
 
+import os
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from guards.core.wording import plural
-from guards.kube.access import CLUSTER
+from guards.kube.access import CLUSTER, SIDERO
+from workflows.manifests.kustomize import FILE_NAMES
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level
 from workflows.verify.inputs import content_of, is_incomplete, named_by
 from workflows.verify.judge import broken
+from workflows.verify.kustomize.limits import may_rewrite
 from workflows.verify.objects import Object
 from workflows.verify.rules.appliers import OURS
+from workflows.verify.rules.references import secrets_of
 from workflows.verify.tree import BRINGS, Tree, folders_above
 
 _BESIDE = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
-_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_BESIDE)})[\w.]*{re.escape(CLUSTER.group)}")
+_GROUPS = (CLUSTER.group, SIDERO, "metal3.io", "tinkerbell.org")
+"""The API groups of Cluster API, and of the hosts on which its machines run."""
+_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_BESIDE)})[\w.]*({'|'.join(map(re.escape, _GROUPS))})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,9 +37,12 @@ class Relevant:
 
 def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
     """Find the relevant appliers. `unlisted` are changed manifests that a broken kustomization may be meant to list."""
-    above = {folder for path in unlisted for folder in folders_above(path, after.folder)}
+    names = {name for _, item in after.judged if _is_relevant(item) for name in secrets_of(item)}
+    secrets = {item.path for item in after.written if item.kind == "Secret" and item.name in names}
+    above = {folder for path in (*unlisted, *secrets - after.used) for folder in folders_above(path, after.folder)}
     direct = {each.label for tree in (after, before) for each in tree.subjects if _has_any(tree, each)}
     labels = direct | {each.label for each in after.subjects if any(build.folders & above for build in each.builds)}
+    labels |= {each.label for each in after.subjects if each.files & secrets}
     return Relevant(direct, _with_suppliers(after, labels) | _with_suppliers(before, labels))
 
 
@@ -48,7 +57,7 @@ def _has_any(tree: Tree, applier: Applier) -> bool:
 
 
 def _is_relevant(item: Object) -> bool:
-    return (item.group.endswith(CLUSTER.group) and not item.group.startswith(_BESIDE)) or OURS in item.name
+    return (item.group.endswith(_GROUPS) and not item.group.startswith(_BESIDE)) or OURS in item.name
 
 
 def _may_be_relevant(tree: Tree, path: str) -> bool:
@@ -58,14 +67,34 @@ def _may_be_relevant(tree: Tree, path: str) -> bool:
 
 
 def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
-    """Add the appliers that read a file from which one of these, or an object that it names, comes."""
+    """Add the appliers on which one of these depends, or that read the file of it or of an object that it names."""
     found, ahead = set(labels), labels
     while ahead:
         owners = [each.by for each in tree.subjects if each.by and each.label in ahead]
         files = {item.path for by in owners for item in (by, *named_by(tree, by))}
-        ahead = {each.label for each in tree.subjects if each.files & files} - found
+        first = {(by.kind, each.text("name")) for by in owners for each in by.root.items("spec", "dependsOn")}
+        needed = (
+            each for each in tree.subjects if each.files & files or (each.by and (each.by.kind, each.by.name) in first)
+        )
+        ahead = {each.label for each in needed} - found
         found |= ahead
     return found
+
+
+def rewritten(after: Tree, before: Tree, sources: Relevant) -> Iterator[str]:
+    """Yield each changed applier whose build may rewrite a relevant applier, or its variables, unseen."""
+    owners = [each.by for each in after.subjects if each.by and each.label in sources.labels]
+    inputs = {(item.kind, item.name) for by in owners for item in (by, *named_by(after, by))}
+    earlier = {applier.identity: applier for applier in before.subjects}
+    for applier in (each for each in after.subjects if each.label in sources.labels and each.identity in earlier):
+        is_rewritten = any(
+            may_rewrite(after.sources, build, item)
+            for build in applier.builds
+            for item in build.objects
+            if (item.kind, item.name) in inputs
+        )
+        if is_rewritten and content_of(before, earlier[applier.identity]) != content_of(after, applier):
+            yield applier.label
 
 
 def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection[str]) -> tuple[list[Finding], int]:
@@ -88,10 +117,13 @@ def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection
             (old if is_old else kept).update(errors)
         if applier.label in changed:
             doubts.update(each for each in own if each.rule == "unread")
+    owned = {path for applier in after.subjects if applier.by for path in applier.files}
     for path, problems in after.sources.problems.items():
-        text = after.sources.text(path)
-        is_changed_applier = text != before.sources.text(path) and BRINGS.search(text or "")
-        kept.update(problems if is_changed_applier or _may_be_relevant(after, path) or _had_any(before, path) else ())
+        text, is_kustomization = after.sources.text(path), os.path.basename(path) in FILE_NAMES
+        # Either may bring or patch any object.
+        is_unknown = text != before.sources.text(path) and (is_kustomization or BRINGS.search(text or ""))
+        is_unknown = is_unknown or (is_kustomization and path not in owned)
+        kept.update(problems if is_unknown or _may_be_relevant(after, path) or _had_any(before, path) else ())
     every = list(dict.fromkeys(broken(after)))
     unknown = [each for each in every if each in doubts and each not in kept]
     found = [

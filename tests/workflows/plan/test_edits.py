@@ -6,6 +6,7 @@ from copy import deepcopy
 import pytest
 import yaml
 
+from guards.shared.naming import SKIP_CHECKS
 from tests.support.plan.recorded import objects
 from tests.support.plan.removals import compare
 from tests.support.verify.trees import CLUSTER
@@ -53,6 +54,7 @@ def test_migration_replaces_the_control_plane_only_if_the_arguments_are_not_in_a
     after = edit(lab(), "KubeadmControlPlane", ARGUMENTS, [{"name": each, "value": "1"} for each in names])
     found = plan(tmp_path, before, after)
     assert replaced(found) == expected
+    assert all("sort them by name" in why for changes in found.rolled.values() for why in changes[0].why)
     assert not any(found.unread.values())
     assert said(found, Level.ERROR) == []
 
@@ -83,6 +85,20 @@ def test_machine_template_in_another_api_version_is_an_error_only_if_a_field_of_
         ("KubeadmControlPlane", (*CONFIG, "files"), [{"path": "/a", "permissions": 420}], "must be a string"),
         ("KubeadmControlPlane", (*CONFIG, "files"), [{"path": "/hidden"}] * 2, "the same path"),
         ("KubeadmControlPlane", ("spec", "replicas"), 4, "odd"),
+        ("KubeadmControlPlane", (*CONFIG, "postKubeadmComands"), ["hidden"], "postKubeadmCommands"),
+        ("KubeadmControlPlane", ("spec", "rollout", "strategy", "rollingUpdate"), {"maxsurge": 0}, "maxSurge"),
+        ("KubeadmControlPlane", (*CONFIG, "clusterConfiguration", "dns", "imageTag"), "latest", "CoreDNS"),
+        ("KubeadmControlPlane", ("spec", "machineTemplate", "metadata", "labels"), {"os": "hidden 24.04"}, "label"),
+        ("KubeadmControlPlane", ("spec", "machineNaming", "template"), "hidden_{{ .random }}", "valid name"),
+        (
+            "KubeadmControlPlane",
+            (*CONFIG, "diskSetup", "partitions"),
+            [{"device": "a", "diskLayout": [{"percentage": 60}] * 2}],
+            "100%",
+        ),
+        ("MachineDeployment", (*WORKER, "version"), "v1.35", "vX.Y.Z"),
+        ("MachineDeployment", ("spec", "template", "metadata", "labels"), {"a/b/c": ""}, "label"),
+        ("MachineDeployment", ("metadata", "annotations", SKIP_CHECKS), "all", "All"),
         ("KubeadmConfigTemplate", (*WORKER, "preKubeadmCommands"), [{"echo hidden": "b"}], "must be a string"),
     ],
 )
@@ -93,8 +109,11 @@ def test_field_that_the_api_server_rejects_is_an_error_that_quotes_no_value(kind
     assert "hidden" not in text
 
 
-def test_unknown_field_may_be_of_a_later_release_so_plan_cannot_tell(tmp_path):
-    found = plan(tmp_path, lab(), edit(lab(), "MachineDeployment", (*WORKER, "ofTomorrow"), 1))
+@pytest.mark.parametrize("fields", [{"ofTomorrow": 1}, {"files": None}])
+def test_field_that_a_later_release_or_a_client_side_apply_may_admit_is_a_warning(fields, tmp_path):
+    after = lab()
+    after["KubeadmControlPlane"]["spec"]["kubeadmConfigSpec"] |= fields
+    found = plan(tmp_path, lab(), after)
     assert rules(found) == ["malformed"]
     assert any(found.unread.values())
     assert said(found, Level.ERROR) == []
@@ -112,12 +131,41 @@ def test_variable_and_earlier_mistake_are_not_held_against_a_commit(tmp_path):
     ("kind", "path", "value"),
     [
         ("MachineDeployment", ("spec", "paused"), True),
+        ("Cluster", ("spec", "paused"), True),
         ("MachineDeployment", ("spec", "rollout", "strategy", "type"), "OnDelete"),
         ("KubeadmControlPlane", ("metadata", "annotations"), {"cluster.x-k8s.io/paused": ""}),
     ],
 )
 def test_end_of_a_pause_may_start_a_pending_rollout(kind, path, value, tmp_path):
     assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unread.values())
+
+
+def test_remediation_mark_in_a_template_may_replace_every_machine(tmp_path):
+    path = ("spec", "template", "metadata", "annotations", "cluster.x-k8s.io/remediate-machine")
+    assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unread.values())
+
+
+def test_upgrade_of_a_paused_pool_says_that_it_waits(tmp_path):
+    before = edit(lab(), "MachineDeployment", ("spec", "paused"), True)
+    found = plan(tmp_path, before, edit(before, "MachineDeployment", (*WORKER, "failureDomain"), "a"))
+    assert (replaced(found), rules(found)) == ({"MachineDeployment"}, ["no-effect"])
+
+
+def test_another_order_of_the_arguments_in_a_template_is_no_reason_to_advise_a_new_name(tmp_path):
+    path = (*WORKER, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
+    before, after = (
+        edit(lab(), "KubeadmConfigTemplate", path, [{"name": n, "value": ""} for n in each]) for each in ("ab", "ba")
+    )
+    assert plan(tmp_path, before, after).objections == ()
+
+
+@pytest.mark.parametrize(("old", "new", "rolls"), [("{a: 1}", "{a: 1.0}", False), ("{a: 1, b: null}", "{a: 1}", True)])
+def test_value_of_a_talos_patch_is_compared_as_json(old, new, rolls, tmp_path):
+    field = "generateType: controlplane,"
+    texts = (
+        CLUSTER.replace(field, f"{field} configPatches: [{{op: add, path: /a, value: {each}}}],") for each in (old, new)
+    )
+    assert bool(compare(tmp_path, *({"all.yaml": each} for each in texts)).rolled) is rolls
 
 
 def test_removing_rollout_after_replaces_nothing(tmp_path):

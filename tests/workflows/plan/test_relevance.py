@@ -181,3 +181,42 @@ def test_applied_path_is_looked_up_in_each_commit_and_not_on_disk(tmp_path: Path
     committed(written(tmp_path, {"app.yaml": application(source="path: old")}))  # git has left no such folder
     (tmp_path / "old").mkdir()
     assert ("build", "error") in rules(of_files(read(str(tmp_path), "HEAD~..")))
+
+
+def test_kustomization_that_does_not_parse_may_patch_a_cluster_even_if_no_applier_names_it(tmp_path: Path) -> None:
+    twice = "resources: [all.yaml]\nnamespace: default\nnamespace: default\n"
+    tree = {"lab/all.yaml": CLUSTER, "lab/kustomization.yaml": twice}
+    plan = of_files(compare(tmp_path, tree, {"lab/kustomization.yaml": f"{twice}patches: [{{path: a.yaml}}]\n"}))
+    assert (plan.exit, bool(plan.unread)) == (3, True)
+
+
+def test_replacement_that_writes_a_clusters_variables_cannot_be_evaluated(tmp_path: Path) -> None:
+    source = SETTINGS.replace("settings", "source") + "data: {V: one}\n"
+    replacement = (
+        "{source: {name: source, fieldPath: data.V}, targets: [{select: {name: settings}, fieldPaths: [data.V]}]}"
+    )
+    tree = TREE | {"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, "web/b.yaml": source}
+    tree["web/kustomization.yaml"] = f"resources: [a.yaml, b.yaml]\nreplacements: [{replacement}]\n"
+    assert of_files(compare(tmp_path, tree, {"web/b.yaml": source.replace("one", "two")})).unread == (
+        "Kustomization web",
+    )
+
+
+USER = (
+    "apiVersion: bootstrap.cluster.x-k8s.io/v1beta2\nkind: KubeadmConfigTemplate\nmetadata: {name: a}\n"
+    "spec: {template: {spec: {files: [{path: /a, contentFrom: {secret: {name: audit, key: a}}}]}}}\n"
+)
+
+
+@pytest.mark.parametrize(
+    "needed",
+    [
+        {"web/a.yaml": "apiVersion: metal3.io/v1alpha1\nkind: BareMetalHost\nmetadata: {name: a}\n"},
+        {"web/a.yaml": "apiVersion: v1\nkind: Secret\nmetadata: {name: audit}\n", "lab/user.yaml": USER},
+        {"by.yaml": flux("lab", "lab", ", dependsOn: [{name: web}]") + flux("web", "web")},
+    ],
+    ids=["hosts", "secret", "dependency"],
+)
+def test_breaking_an_application_that_new_machines_need_is_an_error(needed: Manifests, tmp_path: Path) -> None:
+    plan = of_files(compare(tmp_path, TREE | needed | {"web/kustomization.yaml": "resources: [a.yaml]"}, BUMP | BROKEN))
+    assert ("build", "error") in rules(plan)

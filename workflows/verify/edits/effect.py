@@ -17,6 +17,7 @@ from workflows.verify.objects import Object
 
 _TEMPLATE = ("spec", "template", "spec")
 _PAUSED = "cluster.x-k8s.io/paused"
+_REMEDIATE = "cluster.x-k8s.io/remediate-machine"
 RESTART = timedelta(days=1)
 """A `rollout.after` that is this near the present asks for a rollout now, and is taken to be later than any machine."""
 
@@ -41,7 +42,7 @@ def consequences(item: Object, old: Object) -> list[Consequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
     if item.is_empty or old.is_empty:
         return []
-    found = [*_of_fields(item, old), *_of_the_date(item, old), *_of_a_release(item, old)]
+    found = [*_of_fields(item, old), *_of_the_date(item, old), *of_a_release(item, old), *_of_remediation(item, old)]
     if item.adapter and item.kind in KUBEADM_CONFIG:
         found += [*_of_kubeadm(item, old, item.adapter.config_path), *_of_certificates(item, old)]
     elif item.adapter:
@@ -100,31 +101,41 @@ def _of_the_date(item: Object, old: Object) -> Iterator[Consequence]:
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
+def of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
-    if (hold := _hold(old)) and not _hold(item):
-        text = f"{field_name(hold)} no longer holds it back: machines that an earlier change outdated are replaced"
-        yield Consequence(Effect.MAY_REPLACE, hold, text)
+    for hold in (pause_of, _on_delete):
+        if (path := hold(old)) and not hold(item):
+            text = f"{field_name(path)} no longer holds it back: machines that an earlier change outdated are replaced"
+            yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _hold(pool: Object) -> Path:
-    strategy = (*(pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)), "type")
-    holds: dict[Path, bool] = {
-        ("metadata", "annotations", _PAUSED): pool.annotation(_PAUSED) is not None,
-        ("spec", "paused"): at(pool.plain, "spec", "paused") is True,
-        strategy: pool.root.text(*strategy) == "OnDelete",
-    }
-    return next((path for path, is_set in holds.items() if is_set), ())
+def pause_of(item: Object) -> Path:
+    """Return the path of the field that pauses a Cluster or a pool. Empty if it is not paused."""
+    if item.annotation(_PAUSED):
+        return "metadata", "annotations", _PAUSED
+    return ("spec", "paused") if at(item.plain, "spec", "paused") is True else ()
+
+
+def _on_delete(pool: Object) -> Path:
+    path = (*(pool.adapter.strategy_path if pool.adapter else deployment_strategy_path(pool.version)), "type")
+    return path if pool.root.text(*path) == "OnDelete" else ()
+
+
+def _of_remediation(item: Object, old: Object) -> Iterator[Consequence]:
+    path = ("spec", "machineTemplate" if item.adapter else "template", "metadata", "annotations", _REMEDIATE)
+    if item.root.at(*path) and not old.root.at(*path):
+        text = f"{_REMEDIATE} reaches every machine: a MachineHealthCheck then has them all replaced"
+        yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
 def _of_certificates(item: Object, old: Object) -> Iterator[Consequence]:
-    (path, now), (_, was) = (_expiry_days(each) for each in (item, old))
+    (path, now), (_, was) = (expiry_days(each) for each in (item, old))
     if now and now != was and not (type(now) is type(was) is int and now < was):
         text = f"{field_name(path)} is new or higher: machines whose certificates expire that soon are replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _expiry_days(pool: Object) -> tuple[Path, Any]:
+def expiry_days(pool: Object) -> tuple[Path, Any]:
     before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
     path = ("spec", *before, "certificatesExpiryDays")
     return path, at(pool.plain, *path)
@@ -141,7 +152,12 @@ def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
     first_goes = bool(of_first and differences(kubeadm.as_if_joined(was, new), first=False))
     for path in of_joined:
         spared = "" if first_goes else " (not the machine that ran kubeadm init, if it still exists)"
-        yield Consequence(Effect.REPLACES, path, field_name(path) + spared)
+        if kubeadm.is_reordered(new, was, path[len(root) :]):
+            how = "sort them by name, as v1beta1 did" if old.version == "v1beta1" else "restore it"
+            text = f"{field_name(kubeadm.arguments_at(path))}: only the order differs; to keep the machines, {how}"
+            yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
+        else:
+            yield Consequence(Effect.REPLACES, path, field_name(kubeadm.arguments_at(path) or path) + spared)
     if first_goes and not of_joined:
         text = (
             f"{field_name(of_first[0])} has changed: the machine that ran kubeadm init is replaced if it still exists"

@@ -6,7 +6,7 @@ Sources: PrepareKubeadmConfigsForDiff, ComputeDesiredKubeadmConfig and the conve
 from typing import Any
 
 from guards.talos.versions import minor
-from workflows.verify.edits.values import at, entries, put, seconds, with_defaults
+from workflows.verify.edits.values import Path, at, entries, items, put, seconds, with_defaults
 
 CLUSTER, INIT, JOIN = "clusterConfiguration", "initConfiguration", "joinConfiguration"
 HEALTH_TIMEOUT = ("timeouts", "controlPlaneComponentHealthCheckSeconds")
@@ -98,6 +98,17 @@ def without_in_place(config: Any, version: str) -> Any:
     if (1, 31) <= (minor(version) or (0, 0)) < (1, 36):
         config = with_defaults(config, {CLUSTER: {"featureGates": {"ControlPlaneKubeletLocalMode": True}}})
     return typed(put(config, (CLUSTER, "dns"), None))
+
+
+def arguments_at(path: Path) -> Path:
+    """Return the path of the list of arguments that `path` lies in, or (). An index means nothing to a v1beta1 map."""
+    return next((path[: number + 1] for number, key in enumerate(path) if key in ARGUMENTS), ())
+
+
+def is_reordered(new: Any, old: Any, path: Path) -> bool:
+    """Return whether a difference at `path` lies in a list of arguments that has only changed its order."""
+    one, other = (items(each, *arguments_at(path)) for each in (new, old))
+    return bool(one) and len(one) == len(other) and all(each in other for each in one)
 
 
 def as_if_joined(config: Any, wanted: Any) -> Any:

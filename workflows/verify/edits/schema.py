@@ -5,11 +5,12 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from difflib import get_close_matches
 from functools import cache
 from importlib.resources import files
 from typing import Any
 
-from workflows.verify.edits.values import Path, dotted, entries, is_open
+from workflows.verify.edits.values import Path, dotted, entries, is_open, items
 
 Schema = dict[str, Any]
 
@@ -20,6 +21,8 @@ _TYPES: dict[str, tuple[type, str]] = {
     "integer": (int, "a whole number"),
     "boolean": (bool, "true or false"),
 }
+_MISSPELT = 0.9
+"""The similarity from which an unknown name counts as a typo of a known one."""
 _SIZES: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
 
 
@@ -99,6 +102,17 @@ def _objections(schema: Schema, others: list[Schema], value: Any, path: Path) ->
                 yield from _objections(field, _below(others, "properties", key), each, (*path, key))
 
 
+def nulls(schema: Schema, value: Any, path: Path) -> Iterator[Objection]:
+    """Yield the known fields that are written without a value. A client-side apply drops them."""
+    children: list[tuple[Any, Any]] = [*entries(value).items(), *enumerate(items(value))]
+    for key, each in children:
+        field = schema.get("items") or schema.get("additionalProperties") or schema.get("properties", {}).get(key, {})
+        if each is None and "type" in field and isinstance(key, str):
+            yield Objection((*path, key), "has no value, which a server-side apply does not admit", is_certain=False)
+        elif field:
+            yield from nulls(field, each, (*path, key))
+
+
 def _below(schemas: list[Schema], *path: str) -> list[Schema]:
     return [found for each in schemas if (found := entries(each, *path))]
 
@@ -110,6 +124,9 @@ def _unknown(fields: dict[str, Schema], others: list[Schema], path: Path) -> Obj
         return Objection(path, "belongs to another API version")
     if parent := next((key for key, each in fields.items() if name in each.get("properties", ())), None):
         return Objection(path, f"belongs below {parent}")
+    spellings = {key.lower(): key for key in fields}
+    if meant := get_close_matches(name.lower()[:64], spellings, 1, _MISSPELT):
+        return Objection(path, f"is not a field, but {spellings[meant[0]]} is")
     return Objection(path, "is not a known field", is_certain=False)
 
 

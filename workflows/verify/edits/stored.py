@@ -1,5 +1,6 @@
 """A manifest's spec as the API server stores it: after the mutating webhook, the defaults and the conversion."""
 
+import json
 from typing import Any
 
 from guards.kube.access import CLUSTER
@@ -74,10 +75,16 @@ def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
 
 def talos_config(config: Any, name: str = "") -> Any:
     """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
+    if name == "value" and config is not None:  # raw JSON, in which null counts, and 1.0 is 1
+        return json.dumps(json.loads(json.dumps(config), parse_float=_number), sort_keys=True)
     if isinstance(config, list):
         return [talos_config(each) for each in config]
-    if name == "value" or not isinstance(config, dict):  # a patch's value is raw JSON
+    if not isinstance(config, dict):
         return config
     found = {key: talos_config(each, key) for key, each in config.items()}
     pointers = ("value", "imageFactory")
     return {key: each for key, each in found.items() if each is not None and (each not in ("", {}) or key in pointers)}
+
+
+def _number(text: str) -> float:
+    return int(number) if (number := float(text)).is_integer() else number

@@ -7,8 +7,9 @@ from typing import Any
 
 from guards.core.gate.machines.versions import numbers
 from guards.kube.capi.rows import deployment_strategy_path
-from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL, SKIP_CHECKS
 from workflows.verify.edits import kubeadm, schema
+from workflows.verify.edits.effect import expiry_days
 from workflows.verify.edits.kubeadm import CLUSTER, HEALTH_TIMEOUT, INIT, JOIN
 from workflows.verify.edits.schema import Objection
 from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, is_of_cluster_api, kubeadm_config
@@ -23,7 +24,12 @@ _FORMS = {
         "must be a duration such as 10m",
     ),
     r"bootstrapTokens\.\d+\.token$": (r"[a-z0-9]{6}\.[a-z0-9]{16}", "must be a bootstrap token"),
-    r"machineNaming(Strategy)?\.template$": (r".*\{\{ \.random \}\}.*", "must contain {{ .random }}"),
+    r"machineNaming(Strategy)?\.template$": (
+        r"(?=.*\{\{ \.random \}\})([-.a-z0-9]|\{\{[^}]*\}\})*",
+        "must contain {{ .random }}, and give a valid name",
+    ),
+    r"^spec\.template\.spec\.version$": (r"(?!v\d)(?s:.*)|v\d+\.\d+\.\d+([-+].+)?", "must be of the form vX.Y.Z"),
+    r"dns\.imageTag$": (r"|v?\d.*", "must be a version of CoreDNS"),
     r"(dns|etcd\.local)\.imageTag$": (r"[-\w.]*", "must be an image tag"),
     r"\.(maxUnavailable|maxInFlight)$": (r"-?\d+%", "must be a whole number or a percentage"),
 }
@@ -31,6 +37,12 @@ _FORMS = {
 _FIXED_IN_KUBEADM = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
 _CA_DAYS = 3650
+_NEWEST_COREDNS = [1, 14, 7]
+"""The newest CoreDNS to which the provider can migrate a Corefile."""
+_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
+_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_NAME}"
+_SKIPPED = ("metadata", "annotations", SKIP_CHECKS)
+_CHECKS = {"All", "KubeadmVersionSkew", "KubernetesVersionSkew", "ControlPlaneIsStable", "ControlPlaneVersionSkew"}
 _LABELS = ("spec", "template", "metadata", "labels")
 
 
@@ -38,7 +50,7 @@ def objections(item: Object, old: Object | None) -> list[Objection]:
     """Return why the API server rejects `item` when it is applied over `old`, without what was so before."""
     if not is_of_cluster_api(item) or not (schema.schema_of(item.kind, item.version) or item.is_machine_template):
         return []
-    if old and (old.version, at(old.plain, "spec")) == (item.version, at(item.plain, "spec")):
+    if old and old.plain == item.plain:
         return []
     earlier = set(_of_object(old)) if old else set()
     found = [each for each in _of_object(item, old) if each not in earlier]
@@ -57,6 +69,9 @@ def _of_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
         return
     yield from schema.objections(item.kind, item.version, spec)
     yield from _of_strings(spec, ("spec",))
+    yield from _of_labels(spec)
+    if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops them
+        yield from schema.nulls(schema.schema_of(item.kind, item.version), at(item.plain, "spec"), ("spec",))
     if item.kind in KUBEADM_CONFIG:
         yield from _of_kubeadm(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
     if item.kind == "KubeadmControlPlane":
@@ -85,6 +100,14 @@ def _of_strings(value: Any, path: Path) -> Iterator[Objection]:
             yield from _of_strings(each, (*path, key))
 
 
+def _of_labels(spec: Any) -> Iterator[Objection]:
+    for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
+        for key, value in entries(spec, *path).items():
+            texts = ((key, _KEY), (value if isinstance(value, str) else "", f"({_NAME})?"))
+            if not all(is_open(text) or re.fullmatch(form, text, re.ASCII) for text, form in texts):
+                yield Objection(("spec", *path, key), "is not a valid label")
+
+
 def _of_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
     yield from _of_alternatives(config, root)
     components = (
@@ -100,6 +123,10 @@ def _of_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
     for number, each in enumerate(items(config, "diskSetup", "partitions") if item.version == "v1beta2" else ()):
         if (at(each, "layout") is None) == (at(each, "diskLayout") is None):
             yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
+    for number, each in enumerate(items(config, "diskSetup", "partitions")):
+        shares = [at(part, "percentage") for part in items(each, "diskLayout")]
+        if sum(share for share in shares if type(share) is int) > 100:
+            yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
     if at(config, "format") == "ignition":
         yield _gated((*root, "format"), "KubeadmBootstrapFormatIgnition")
     elif at(kubeadm.typed(config), "ignition"):
@@ -135,6 +162,9 @@ def _of_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
     surge = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
     if item.root.text(*surge).isdecimal() and item.root.text(*surge) not in ("0", "1"):
         yield Objection(surge, "must be 0 or 1")
+    (path_of_days, days), valid = expiry_days(item), at(config, CLUSTER, "certificateValidityPeriodDays")
+    if type(days) is type(valid) is int and days >= valid:
+        yield Objection(path_of_days, "must be less than certificateValidityPeriodDays")
     if item.version == "v1beta1":  # the schema of v1beta2 requires them
         path = item.adapter.infrastructure_path
         given = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
@@ -159,8 +189,11 @@ def _of_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
     if bool(at(new, "etcd", "external")) != bool(at(was, "etcd", "external")):
         yield Objection((*root, "etcd"), "must not change between local and external", rule="immutable")
     tag, former = (numbers(str(at(each, "dns", "imageTag") or "")) for each in (new, was))
-    if tag and former and tag < former and not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
-        yield Objection((*root, "dns", "imageTag"), "must not go back to an older CoreDNS", rule="immutable")
+    if tag and former and tag != former and not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
+        if tag < former:
+            yield Objection((*root, "dns", "imageTag"), "must not go back to an older CoreDNS", rule="immutable")
+        elif tag[:3] > _NEWEST_COREDNS:
+            yield Objection((*root, "dns", "imageTag"), "may be too new for the provider to migrate", is_certain=False)
 
 
 def _of_machine_deployment(item: Object) -> Iterator[Objection]:
@@ -169,6 +202,12 @@ def _of_machine_deployment(item: Object) -> Iterator[Objection]:
         yield Objection((*template, "clusterName"), "must equal spec.clusterName")
     if not any(entries(item.plain, *template, "bootstrap").values()):
         yield Objection((*template, "bootstrap"), "must have configRef or dataSecretName")
+    if any(
+        each not in _CHECKS and not is_open(each)
+        for each in item.root.text(*_SKIPPED).replace(" ", "").split(",")
+        if each
+    ):
+        yield Objection(_SKIPPED, f"must name only {', '.join(sorted(_CHECKS))}")
     update = (*deployment_strategy_path(item.version), "rollingUpdate")
     if at(item.plain, *update, "maxSurge") == 0 and not at(item.plain, *update, "maxUnavailable"):
         yield Objection(update, "must not have both maxSurge and maxUnavailable at 0, the latter's default")

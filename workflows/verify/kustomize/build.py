@@ -32,6 +32,8 @@ class Build:
     """Whether the build may lack objects, because some come from sources that `verify` does not read."""
     remote: bool = False
     """Whether one of those sources is a URL or another repository."""
+    by_kustomize: bool = False
+    """Whether the objects come from the real kustomize, which follows every feature."""
     prints: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _added: set[int] = field(default_factory=set, compare=False)

@@ -33,7 +33,7 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
         return replace(build, problems=[_with(each, why) if each.rule == "unread" else each for each in build.problems])
     objects = located([item for each in printed for item in objects_in(each)], build.objects, errors[0].place)
     warnings = [each for each in build.problems if each.level is not Level.ERROR]
-    return replace(build, objects=objects, problems=warnings, files=build.files | copy.read)
+    return replace(build, objects=objects, problems=warnings, files=build.files | copy.read, by_kustomize=True)
 
 
 def _with(found: Finding, text: str) -> Finding:

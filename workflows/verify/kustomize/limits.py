@@ -56,6 +56,16 @@ def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> No
         build.unread(content.value["openapi"].place, f"with a schema of their own, patches may merge lists of {judged}")
 
 
+def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
+    """Return whether a feature that this build has not followed may change one of its objects."""
+    for folder in () if build.by_kustomize else build.folders:
+        if content := sources.kustomization(folder):
+            targets = (each for entry in content.items("replacements") for each in _targets(sources, folder, entry))
+            if any(map(content.items, CANNOT_FOLLOW)) or any(_is_target(each, item) for each in targets):
+                return True
+    return False
+
+
 def _targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
     """Return the `targets` of a kustomize `replacements` entry, which may be inline or in a file.
 

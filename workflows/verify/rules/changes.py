@@ -45,7 +45,8 @@ def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         paths = refused(item, old)
         for path in [each for each in paths if _is_certain(item, old, each)][:1]:
             place = item.place(*path)
-            text = f"{dotted(path)} differs from {since}, must not: the object is immutable; give it a new name"
+            text = f"{dotted(path)} differs from {since}: an edit of a template is rejected, or reaches no existing"
+            text += " machine; give it a new name"
             yield finding("immutable", item, place, text, next=diff(since, place))
             paths = []
         for path in paths[:1]:

@@ -82,6 +82,13 @@ def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
     }
 
 
+def secrets_of(item: Object) -> Iterator[str]:
+    """Yield the names of the Secrets from which a kubeadm configuration takes files and passwords."""
+    for spec in filter(None, (item.root.at("spec", "kubeadmConfigSpec"), item.root.at(*TEMPLATE))):
+        for field, source in (("files", "contentFrom"), ("users", "passwdFrom")):
+            yield from filter(None, (each.text(source, "secret", "name") for each in spec.items(field)))
+
+
 def cluster_of(item: Object) -> str:
     """Return the name of the object's Cluster. Empty if the object does not specify it."""
     return item.root.text("spec", "clusterName") or item.label(CLUSTER_LABEL)

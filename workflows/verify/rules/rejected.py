@@ -9,11 +9,13 @@ from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.changes import both
 from workflows.verify.rules.groups import old_shapes
-from workflows.verify.tree import Applied, Tree
+from workflows.verify.tree import Tree
 
 
 def rejected(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    return (reported(item, found) for (_, item), found in objected(tree, before))
+    earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in both(tree, before)}
+    for applier, item in (each for each in tree.judged if each[1].judged and not any(old_shapes(each[1]))):
+        yield from (reported(item, each) for each in objections(item, earlier.get((id(applier), id(item)))))
 
 
 def endless(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
@@ -30,9 +32,3 @@ def reported(item: Object, found: Objection) -> Finding:
     if found.is_certain:
         return finding(found.rule, item, item.place(*found.path), f"{found}: the API server rejects the object")
     return warning(found.rule, item, item.place(*found.path), f"{found}: the API server may reject the object")
-
-
-def objected(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Objection]]:
-    earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in both(tree, before)}
-    for applier, item in (each for each in tree.judged if each[1].judged and not any(old_shapes(each[1]))):
-        yield from (((applier, item), each) for each in objections(item, earlier.get((id(applier), id(item)))))
