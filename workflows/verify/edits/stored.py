@@ -29,9 +29,8 @@ _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
     ("KubeadmControlPlane", "v1beta2"): _ROLLOUT,
     ("MachineDeployment", "v1beta2"): _ROLLOUT | _SELECTOR,
     ("MachineDeployment", "v1beta1"): {"strategy": _TYPE} | _SELECTOR,
-    ("KubeadmControlPlaneTemplate", "v1beta1"): {"template": {"spec": {"rolloutStrategy": _TYPE}}},
 }
-"""The fields that a webhook or the conversion adds before the schema is checked."""
+"""The fields that a webhook adds before the schema is checked."""
 
 
 def is_of_cluster_api(item: Object) -> bool:
@@ -62,6 +61,8 @@ def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
     spec = admitted(item)
     if item.kind in KUBEADM_CONFIG:
         spec = put(spec, KUBEADM_CONFIG[item.kind], kubeadm.typed(kubeadm_config(item, old)))
+    if (item.kind, item.version) == ("KubeadmControlPlaneTemplate", "v1beta1"):  # the conversion adds it
+        spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _TYPE}}})
     if item.kind == "TalosConfigTemplate":
         spec = put(spec, ("template", "spec"), talos_config(at(spec, "template", "spec")))
     if (
