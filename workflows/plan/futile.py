@@ -9,7 +9,7 @@ from workflows.plan.changes import Place, place_of, renamed
 from workflows.plan.commit import Change
 from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.effect import Effect, consequences, field_name, pause_of
-from workflows.verify.edits.kubeadm import arguments_at, is_reordered
+from workflows.verify.edits.kubeadm import by_name
 from workflows.verify.edits.stored import comparable
 from workflows.verify.edits.values import Path, at, differing
 from workflows.verify.findings import Finding, warning
@@ -47,7 +47,7 @@ def _changed(item: Object, old: Object) -> list[Path]:
     """Return what has changed in an object that may configure a machine when it is created, and not afterwards."""
     if item.group == BOOTSTRAP and not is_immutable(item):
         new, was = comparable(item, old), comparable(old)
-        return [arguments_at(each) or each for each in edited(item, old) if not is_reordered(new, was, each[1:])]
+        return [("spec", *named) for each in edited(item, old) for named in by_name(new, was, each[1:])]
     fields: list[Path] = [("data",), ("stringData",)] if item.kind == "Secret" else []
     if item.group == SIDERO:
         fields = [("spec",)] if item.kind == "Environment" else [("spec", key) for key in SERVER_KEYS]

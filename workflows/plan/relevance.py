@@ -20,9 +20,9 @@ from workflows.verify.tree import BRINGS, Tree, folders_above
 
 _BESIDE = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
-_GROUPS = (CLUSTER.group, SIDERO, "metal3.io", "tinkerbell.org")
-"""The API groups of Cluster API, and of the hosts on which its machines run."""
-_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_BESIDE)})[\w.]*({'|'.join(map(re.escape, _GROUPS))})")
+_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_BESIDE)})[\w.]*{re.escape(CLUSTER.group)}")
+_OF_HOSTS = (SIDERO, "metal3.io", "tinkerbell.org")
+"""The API groups of the hosts on which machines run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Relevant:
     direct: set[str]
     """Those that have such an object, or a part of the gate."""
     labels: set[str]
-    """The same, and those that apply them or their inputs."""
+    """The same, and those that apply them, their inputs or their hosts."""
 
 
 def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
@@ -43,6 +43,7 @@ def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
     direct = {each.label for tree in (after, before) for each in tree.subjects if _has_any(tree, each)}
     labels = direct | {each.label for each in after.subjects if any(build.folders & above for build in each.builds)}
     labels |= {each.label for each in after.subjects if each.files & secrets}
+    labels |= {each.label for tree in (after, before) for each in tree.subjects if any(map(_is_host, each.objects))}
     return Relevant(direct, _with_suppliers(after, labels) | _with_suppliers(before, labels))
 
 
@@ -57,7 +58,11 @@ def _has_any(tree: Tree, applier: Applier) -> bool:
 
 
 def _is_relevant(item: Object) -> bool:
-    return (item.group.endswith(_GROUPS) and not item.group.startswith(_BESIDE)) or OURS in item.name
+    return (item.group.endswith(CLUSTER.group) and not item.group.startswith(_BESIDE)) or OURS in item.name
+
+
+def _is_host(item: Object) -> bool:
+    return item.group.endswith(_OF_HOSTS)
 
 
 def _may_be_relevant(tree: Tree, path: str) -> bool:
@@ -133,7 +138,7 @@ def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection
 
 
 def _had_any(tree: Tree, path: str) -> bool:
-    return any(map(_is_relevant, tree.sources.objects(path)))
+    return any(_is_relevant(each) or _is_host(each) for each in tree.sources.objects(path))
 
 
 def _as_one(unknown: list[Finding]) -> list[Finding]:

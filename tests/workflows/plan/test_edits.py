@@ -140,6 +140,22 @@ def test_end_of_a_pause_may_start_a_pending_rollout(kind, path, value, tmp_path)
     assert any(plan(tmp_path, edit(lab(), kind, path, value), lab()).unread.values())
 
 
+def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
+    before, after = (
+        edit(lab("v1beta1"), "KubeadmControlPlane", ARGUMENTS, {"b": each, "a": "1"}) for each in ("1", "hidden")
+    )
+    ((change,),) = plan(tmp_path, before, after).rolled.values()
+    assert change.why == ("kubeadmConfigSpec.clusterConfiguration.apiServer.extraArgs.b",)
+
+
+def test_migrated_template_with_unsorted_arguments_needs_sorting_and_no_new_name(tmp_path):
+    path = (*WORKER, *ARGUMENTS[1:])
+    before = edit(lab("v1beta1"), "KubeadmControlPlaneTemplate", path, {"b": "", "a": ""})
+    after = edit(lab(), "KubeadmControlPlaneTemplate", path, [{"name": each, "value": ""} for each in "ba"])
+    ((rule, text),) = said(plan(tmp_path, before, after), Level.ERROR)
+    assert (rule, "sort them by name" in text, "new name" in text) == ("immutable", True, False)
+
+
 def test_remediation_mark_in_a_template_may_replace_every_machine(tmp_path):
     path = ("spec", "template", "metadata", "annotations", "cluster.x-k8s.io/remediate-machine")
     assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unread.values())

@@ -220,3 +220,8 @@ USER = (
 def test_breaking_an_application_that_new_machines_need_is_an_error(needed: Manifests, tmp_path: Path) -> None:
     plan = of_files(compare(tmp_path, TREE | needed | {"web/kustomization.yaml": "resources: [a.yaml]"}, BUMP | BROKEN))
     assert ("build", "error") in rules(plan)
+
+
+def test_hosts_that_were_already_broken_are_only_a_warning(tmp_path: Path) -> None:
+    hosts = {"web/a.yaml": "apiVersion: metal3.io/v1alpha1\nkind: BareMetalHost\nmetadata: {name: a}\n"}
+    assert rules(of_files(compare(tmp_path, TREE | hosts | BROKEN, BUMP))) == [("build", "warning")]

@@ -152,12 +152,11 @@ def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
     first_goes = bool(of_first and differences(kubeadm.as_if_joined(was, new), first=False))
     for path in of_joined:
         spared = "" if first_goes else " (not the machine that ran kubeadm init, if it still exists)"
-        if kubeadm.is_reordered(new, was, path[len(root) :]):
-            how = "sort them by name, as v1beta1 did" if old.version == "v1beta1" else "restore it"
-            text = f"{field_name(kubeadm.arguments_at(path))}: only the order differs; to keep the machines, {how}"
+        named = [(*root, *each) for each in kubeadm.by_name(new, was, path[len(root) :])]
+        yield from (Consequence(Effect.REPLACES, each, field_name(each) + spared) for each in named)
+        if not named:
+            text = f"{kubeadm.about_the_order(path[1:], old.version)}, to keep the machines"
             yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
-        else:
-            yield Consequence(Effect.REPLACES, path, field_name(kubeadm.arguments_at(path) or path) + spared)
     if first_goes and not of_joined:
         text = (
             f"{field_name(of_first[0])} has changed: the machine that ran kubeadm init is replaced if it still exists"

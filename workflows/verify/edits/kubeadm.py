@@ -6,7 +6,7 @@ Sources: PrepareKubeadmConfigsForDiff, ComputeDesiredKubeadmConfig and the conve
 from typing import Any
 
 from guards.talos.versions import minor
-from workflows.verify.edits.values import Path, at, entries, items, put, seconds, with_defaults
+from workflows.verify.edits.values import Path, at, dotted, entries, items, put, seconds, with_defaults
 
 CLUSTER, INIT, JOIN = "clusterConfiguration", "initConfiguration", "joinConfiguration"
 HEALTH_TIMEOUT = ("timeouts", "controlPlaneComponentHealthCheckSeconds")
@@ -100,15 +100,24 @@ def without_in_place(config: Any, version: str) -> Any:
     return typed(put(config, (CLUSTER, "dns"), None))
 
 
+def by_name(new: Any, old: Any, path: Path) -> list[Path]:
+    """Return the arguments behind a difference at `path`, or just that path if it is not in a list of arguments.
+
+    The result is empty if only their order differs. An index would mean nothing to the author of a v1beta1 map.
+    """
+    if not (found := arguments_at(path)):
+        return [path]
+    one, other = ({str(at(each, "name")): each for each in items(config, *found)} for config in (new, old))
+    return [(*found, name) for name in one | other if one.get(name) != other.get(name)] if one or other else [found]
+
+
 def arguments_at(path: Path) -> Path:
-    """Return the path of the list of arguments that `path` lies in, or (). An index means nothing to a v1beta1 map."""
     return next((path[: number + 1] for number, key in enumerate(path) if key in ARGUMENTS), ())
 
 
-def is_reordered(new: Any, old: Any, path: Path) -> bool:
-    """Return whether a difference at `path` lies in a list of arguments that has only changed its order."""
-    one, other = (items(each, *arguments_at(path)) for each in (new, old))
-    return bool(one) and len(one) == len(other) and all(each in other for each in one)
+def about_the_order(path: Path, old_version: str) -> str:
+    how = "sort them by name, as v1beta1 did" if old_version == "v1beta1" else "restore it"
+    return f"{dotted(arguments_at(path))} differ only in their order; {how}"
 
 
 def as_if_joined(config: Any, wanted: Any) -> Any:

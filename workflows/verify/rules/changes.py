@@ -6,6 +6,7 @@ from guards.kube.access import TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.registry import ADAPTERS
 from workflows.verify import shell
 from workflows.verify.appliers.model import Applier
+from workflows.verify.edits.kubeadm import about_the_order, by_name
 from workflows.verify.edits.stored import KUBEADM_CONFIG, comparable
 from workflows.verify.edits.values import Path, at, differing, dotted, seconds
 from workflows.verify.findings import Finding, finding, warning
@@ -47,6 +48,8 @@ def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
             place = item.place(*path)
             text = f"{dotted(path)} differs from {since}: an edit of a template is rejected, or reaches no existing"
             text += " machine; give it a new name"
+            if item.kind in KUBEADM_CONFIG and not by_name(comparable(item, old), comparable(old), path[1:]):
+                text = f"{about_the_order(path, old.version)}, or the API server rejects the template"
             yield finding("immutable", item, place, text, next=diff(since, place))
             paths = []
         for path in paths[:1]:
