@@ -15,6 +15,8 @@ _DAY = timedelta(days=1)
 _NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _NUMBERS = {name: number for names in (DAYS, _NAMES) for number, name in enumerate(names)}
 _TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
+_DASH = re.compile(r"[\u2010-\u2015\u2212]")
+"""The dashes that an editor or a calendar writes instead of a hyphen."""
 _ZONE = re.compile(r"[A-Za-z][\w+/-]*")
 
 Opening = tuple[datetime, datetime]
@@ -66,7 +68,7 @@ def _later(begin: datetime, time: timedelta) -> datetime:
 def parse_window(text: str) -> Window:
     """Parse one maintenance window. If it is invalid, raise a ValueError that explains what is wrong."""
     try:
-        return _window(re.sub(r" ?([,-]) ?", r"\1", " ".join(text.split())).split())
+        return _window(re.sub(r" ?([,-]) ?", r"\1", " ".join(_DASH.sub("-", text).split())).split())
     except ValueError as error:
         raise ValueError(f"{text!r} is not a maintenance window: {error}") from error
 
@@ -83,7 +85,7 @@ def _window(words: list[str]) -> Window:
         lasts = _DAY - start if end == "24:00" else (_time_of_day(end) - start) % _DAY
         if not lasts:
             raise ValueError(f"it starts and ends at {begin}; for a whole day write {begin} 24h")
-    elif rest:
+    elif rest and rest[0][0].isdigit() and ":" not in rest[0]:
         parts = [rest[0], *takewhile(lambda word: word[0].isdigit(), rest[1:])]
         lasts, rest = _duration(parts), rest[len(parts) :]
     else:
