@@ -9,6 +9,7 @@ from guards.shared.hooks import VALUES, Phase
 from workflows.manifests import step_image
 from workflows.manifests.hook_imports import DEFINE, OWN_IMAGE, Need, imports_of, program_of, undefined_names
 from workflows.manifests.hook_source import returned
+from workflows.manifests.hook_tags import tag_warnings
 from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
@@ -33,6 +34,7 @@ def notes(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
             function = _function(template)
             found = [*_modules(site, hook, template), *_programs(site, template), *_empty(site, phase, hook, function)]
             found += (f"it uses {name}, which is not defined. Next: {DEFINE}" for name in undefined_names(template))
+            found += tag_warnings(hook, template)
             if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
                 found += _unprepared(site, hook, templates)
             if function:

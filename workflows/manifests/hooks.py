@@ -12,6 +12,7 @@ from workflows.manifests.hook_access import with_kubeconfig
 from workflows.manifests.hook_code import Loader
 from workflows.manifests.hook_needs import containers_of
 from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
+from workflows.manifests.hook_tags import require_declared
 from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.key_order import names_first
 from workflows.manifests.metadata import Manifest
@@ -143,17 +144,19 @@ def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Ma
     if isinstance(hook, StorageHook):
         retry = _retry(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
         return name | _with_policy(hook, storage.template(site, phase, hook, ENCODED) | {"retryStrategy": retry})
-    if hook.container:
-        return name | _with_policy(hook, with_kubeconfig(phase, hook, _container(hook)))
-    if loader is None:
-        return name | (_reference(phase, hook) if hook.template_ref else {})
+    if loader is None and hook.python is not None:
+        return name
     try:
+        required: Collection[str] = hook.inputs
         if hook.template_ref:
-            _require_supplied(site, phase, hook, hook.inputs)
-            return name | _reference(phase, hook)
-        template, required = _python(hook, loader)
-        _require_supplied(site, phase, hook, required)
-        return _with_policy(hook, with_kubeconfig(phase, hook, template)) | name
+            template = _reference(phase, hook)
+        else:
+            pod, required = _python(hook, loader) if loader and not hook.container else (_container(hook), ())
+            template = _with_policy(hook, with_kubeconfig(phase, hook, pod))
+        if loader:
+            _require_supplied(site, phase, hook, required)
+            require_declared(hook, template)
+        return template | name
     except Unusable as error:
         where = f" ({hook.python})" if isinstance(hook.python, str) else ""
         raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error

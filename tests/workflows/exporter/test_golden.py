@@ -3,7 +3,7 @@
 import os
 import subprocess
 import sys
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 import pytest
 
@@ -87,6 +87,21 @@ def test_export_fails_without_writing_if_it_would_overwrite_a_hand_written_file(
 
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == [mine]
     assert mine.read_text() == "kind: TalosControlPlane\n" + HEADER
+
+
+@pytest.mark.parametrize(
+    ("file", "way"),
+    [
+        ("install/kustomization.yaml", "remove `bundle`"),
+        ("management/homelab/machine-deployment.yaml", "remove `overlay`"),
+        (f"management/{RUNBOOK_FILES[0]}", "`patches` in overlay/management/argo-workflows/kustomization.yaml"),
+        ("management/capi-rollout/rbac.yaml", "`patches` in a kustomization of yours"),
+    ],
+)
+def test_way_to_keep_a_hand_written_file_depends_on_what_exports_it(file: str, way: str) -> None:
+    message = str(HandWritten(PurePosixPath("overlay", file)))
+    assert way in message
+    assert ("remove" in message) == ("remove" in way)
 
 
 @pytest.mark.thorough

@@ -192,3 +192,40 @@ def test_hook_that_serves_several_phases_only_gets_a_warning_about_after_rollout
     found = said(tmp_path, code("pass", signature="(node)"), {BEFORE: [hook], END: [hook]})
     assert "uses node, which is always empty in afterRollout" in found
     assert "warning: beforeMachine" not in found
+
+
+def box(*command: str, **constants: str) -> Any:
+    return NOTIFY | {"container": {"image": "a:1", "command": list(command)}, "with": constants}
+
+
+@pytest.mark.parametrize(
+    ("hook", "source", "error"),
+    [
+        (MINE, "hook = Container(name='a', args=['{{inputs.parameters.node}}'])", r'no input node.*name="node"'),
+        (MINE, "hook = Script(name='a', command=['sh'], source='{{ inputs.parameters.url }}')", "no input url"),
+        (MINE, code("pass", "env=[Env(name='A', value='{{inputs.parameters.pool}}')]"), "no input pool"),
+        (box("{{inputs.parameters.nod}}"), "", "no input nod, did you mean node"),
+        (box("a", text="{{inputs.parameters.node}}"), "", "`with.text` uses .* cannot refer to an input"),
+        (DRAIN | {"with": {"text": "{{inputs.parameters.node}}"}}, "", "cannot refer to an input"),
+    ],
+)
+def test_tag_that_names_no_input_of_the_hook_is_rejected(hook: Any, source: str, error: str, tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=f"{BEFORE} hook {hook['name']}.*{error}"):
+        said(tmp_path, source, {BEFORE: [hook]})
+
+
+@pytest.mark.parametrize(
+    ("hook", "source", "warning"),
+    [
+        (box("a", text="run {{workflow.name}}"), "", "Argo may replace {{workflow.name}}"),
+        (box("a", text="in $(ROLLOUT_POOL)"), "", "Kubernetes may replace $(ROLLOUT_POOL)"),
+        (DRAIN | {"with": {"text": "{{workflow.name}}"}}, "", "Argo may replace {{workflow.name}}"),
+        (box("{{=upper(inputs.parameters.nod)}}"), "", "uses inputs.parameters.nod, but"),
+        (box("{{inputs.parameters.node}}", "{{=inputs.parameters.text}}", text="$5 {a}"), "", ""),
+        (box("{{=inputs.parameters.absent ?? 'a'}}"), "", ""),
+        (MINE | {"with": {"text": "{{inputs.parameters.node}}"}}, code("print(text)", signature="(text)"), ""),
+    ],
+)
+def test_export_warns_only_about_tags_that_may_surprise(hook: Any, source: str, warning: str, tmp_path: Path) -> None:
+    printed = said(tmp_path, source, {BEFORE: [hook]})
+    assert warning in printed if warning else printed == ""

@@ -1,0 +1,64 @@
+"""Find the `{{…}}` tags in a hook that Argo cannot resolve, or that it resolves in what was meant as text."""
+
+import json
+import re
+from collections.abc import Iterator
+
+from guards.kube.fields import items
+from guards.shared.hooks import CALL
+from workflows.manifests.hook_source import Unusable
+from workflows.manifests.metadata import Manifest
+from workflows.site.hooks import Hook
+from workflows.yamls.hints import did_you_mean
+
+_TAG = re.compile(r"\{\{ *(.*?) *\}\}")
+_INPUT = re.compile(r"inputs\.parameters\.([\w-]+)")
+_EXPANDED = re.compile(r"\{\{.*?\}\}|\$\(\w+\)|\$\$", re.DOTALL)
+
+
+def require_declared(hook: Hook, template: Manifest) -> None:
+    """Raise Unusable if a tag names an input that is not there. Argo would reject every run of every cluster."""
+    declared = _declared(template)
+    for name in _pasted_inputs(json.dumps(template)):
+        if name in declared:
+            continue
+        if name in hook.values:
+            advice = f'add Parameter(name="{name}") to its `inputs`'
+        elif hook.container:
+            advice = f"add {name} to `with`, or use one of {', '.join(hook.values)}"
+        else:
+            advice = f"correct the name, or add {name} to its `inputs` and to `with`"
+        hint = "" if name in hook.values else did_you_mean(name, [*declared, *hook.values]).rstrip("?")
+        raise Unusable(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
+    for key, text in _arguments(hook, template):
+        if name := next((each for each in _pasted_inputs(text) if each != CALL), ""):
+            cause = f"`with.{key}` uses {{{{inputs.parameters.{name}}}}}, but `with` cannot refer to an input"
+            raise Unusable(cause, "use that tag in the hook's own command or template instead")
+
+
+def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
+    """Yield a warning for each tag that Argo accepts, but that may not do what its author meant."""
+    for key, text in _arguments(hook, template):
+        if found := _EXPANDED.search(text):
+            expander = "Argo" if found[0].startswith("{") else "Kubernetes"
+            yield (
+                f"`with.{key}` is not passed as constant text, because {expander} may replace {found[0]}. "
+                "Next: unless you want that, remove it, or use a @script function, which gets the exact text"
+            )
+    expressions = (tag for tag in _TAG.findall(json.dumps(template)) if tag.startswith("=") and "??" not in tag)
+    for name in (name for each in expressions for name in re.findall(r"inputs\.parameters\.(\w+)", each)):
+        if name not in _declared(template):
+            yield f"an expression uses inputs.parameters.{name}, but it has no such input. Next: correct or declare it"
+
+
+def _declared(template: Manifest) -> list[str]:
+    return [each["name"] for each in items(template, "inputs", "parameters")]
+
+
+def _arguments(hook: Hook, template: Manifest) -> list[tuple[str, str]]:
+    """Return the entries of `with` that pass through Argo. A function gets the others in its program."""
+    return [(key, text) for key, text in hook.with_.items() if key in _declared(template)]
+
+
+def _pasted_inputs(text: str) -> list[str]:
+    return [found[1] for tag in _TAG.findall(text) if (found := _INPUT.fullmatch(tag))]
