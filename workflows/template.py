@@ -1,18 +1,15 @@
 """The WorkflowTemplate `capi-rollout-orchestrator`: preflight, control plane, workers, and a report at the end.
 
-And the WorkflowTemplate of a drill.
+`of_runs` reads from top to bottom in the order of a run. Every pod runs `python -m guards STEP`, and the comment above
+it names the function that does the work. `of_drills` is the WorkflowTemplate of a drill.
 """
 
 import os
-from collections.abc import Sequence
 from datetime import timedelta
-from typing import Any
 
 from hera.workflows import models
-from hera.workflows.parameter import Parameter
 
-from guards.parameters import ASKED, SCOPES, ParameterSpec, Scope
-from guards.shared import suspension
+from guards.parameters import Scope
 from guards.shared.durations import parse_duration
 from guards.shared.hooks import CALL
 from guards.shared.naming import (
@@ -26,18 +23,14 @@ from guards.shared.naming import (
 from guards.shared.semaphore import ENFORCED
 from guards.shared.stages import NOT_TERMINATED
 from guards.shared.trials import DRILL, ROWS, SIDECAR, TRIALS
-from workflows.manifests import ending, hooks, scopes, talosctl, trials
-from workflows.manifests.expressions import TOLERATED, output_of, pasted
-from workflows.manifests.isolated import Script, Step, Steps, WorkflowTemplate, isolated
-from workflows.manifests.key_order import in_reading_order
+from workflows.manifests import captions, ending, hooks, scopes, steps, talosctl, trials
+from workflows.manifests.arguments import arguments
+from workflows.manifests.assembly import assembled
+from workflows.manifests.expressions import TOLERATED, all_of, has_not_failed, output_of, pasted
+from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolated
 from workflows.manifests.metadata import DRILLER, PART_OF, RUNNER, Manifest
-from workflows.manifests.metrics import FIGURES, METRICS
-from workflows.manifests.pinning import UNLIMITED, pinned
-from workflows.manifests.rounds import rounds
-from workflows.manifests.run_defaults import default_of, differs
+from workflows.manifests.pinning import UNLIMITED
 from workflows.manifests.scopes import AGAIN, DECISION
-from workflows.manifests.steps import EXPECTS_MORE, of_the_run, output, pod, step, stored_timeline, summary, timeline
-from workflows.manifests.talosctl import with_talosctl
 from workflows.site import Site
 from workflows.site.model import exportable
 
@@ -46,46 +39,25 @@ LOCK_NAMESPACE = "capi-rollout"
 
 It is fixed so that runs in different namespaces share the mutex; no such namespace needs to exist.
 """
-
-WATCH_MODE = (
-    "Watches while Cluster API replaces the machines of a cluster that has none to spare. Cluster API moves control "
-    "plane and workers as soon as both are applied; a run holds nothing back. When more machines are down than "
-    "allowed, it ends red and hands you the commands that stop the controllers."
-)
-ENFORCE_MODE = (
-    "Rolls out a cluster that has no spare machine: control plane first, then workers, one machine at a time. "
-    "Each machine is held until a run permits its removal, so stopping the run stops the rollout after the current "
-    "machine. After a change to workers alone, submit a run with scope=workers."
-)
-
-OF_DRILLS = (
-    "Tries a cluster's preconditions, checks, notification, hooks and storage steps. It replaces no machine. "
-    "Set clusterName and clusterNamespace; the result is the log of the last `verdict` step."
-)
 DRILL_KEPT = timedelta(days=1)
 
-NAMED = 20
-"""The maximum number of enforced clusters listed in the template's description."""
+NAME = "{{workflow.parameters.clusterName}}"
+NAMESPACE = "{{workflow.parameters.clusterNamespace}}"
+SCOPE = "{{workflow.parameters.scope}}"
+CLUSTER = f"{NAMESPACE}/{NAME}"
 
-CLUSTER = "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.clusterName}}"
-
-# Parameters are text pasted into an expression: unquoted, `control-plane` is a subtraction.
-# A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait for ever.
-ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
+# The conditions. Parameters are text pasted into them: unquoted, `control-plane` is a subtraction.
+# A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait forever.
+PREFLIGHT_SAYS_ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
+HOOKS_TO_TRY = output_of("preflight", CALL)
+HAS_HOOKS_TO_TRY = pasted(f"({HOOKS_TO_TRY}) != ''")
+SIDECAR_PASSED = has_not_failed(SIDECAR)
+TRIALS_PASSED = has_not_failed(TRIALS)
+CONTROL_PLANE_IN_SCOPE = f"'{SCOPE}' != '{Scope.WORKERS}'"
+WORKERS_IN_SCOPE = f"'{SCOPE}' != '{Scope.CONTROL_PLANE}'"
+CONTROL_PLANE_DONE = has_not_failed(Scope.CONTROL_PLANE)
 STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
-"""The Argo `when` condition for rolling out the workers.
-
-It is false if the control-plane step ended the run early, for example because a newer run superseded this one while it
-waited.
-"""
-
-
-def _value_of(name: str) -> str:
-    return f"{{{{workflow.parameters.{name}}}}}"
-
-
-def without(scope: Scope) -> str:
-    return f"'{_value_of('scope')}' != '{scope}'"
+"""False if the control plane's step waited and then ended the run, for example because a newer run superseded it."""
 
 
 def build(site: Site | str | os.PathLike[str]) -> Manifest:
@@ -97,28 +69,87 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
 @isolated
 def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
     """Return the WorkflowTemplate of runs. `of_hooks` are the hooks' templates, for which user code is imported."""
-    with _workflow_template(site) as template:
-        preflight = _preflight(site)
-        control_plane, workers = _scopes(site, preflight)
-        last = ending.last_step(site)
-        _exit_handler(site)
+    has_sidecar = talosctl.image(site) is not None
+    tries_hooks = site.try_hooks and site.has_hooks
+    may_wait = bool(site.suspends or site.max_concurrent_clusters)
+    # If a run can wait on purpose, its steps apply the deadline, because Argo would count those waits.
+    deadline = UNLIMITED if site.waits else parse_duration(site.argo.deadline)
 
+    with WorkflowTemplate(
+        name=WORKFLOW_TEMPLATE,
+        namespace=site.argo.namespace,
+        labels=PART_OF | instance_labels(site.argo.instance_id),
+        annotations=captions.of_runs(site),
+        entrypoint="rollout",
+        # The parameters, such as clusterName, scope and maxConcurrentUnavailable: guards.parameters.ASKED
+        arguments=arguments(site),
+        # The mutex: one run per cluster at a time. Further runs queue.
+        synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=CLUSTER)]),
+        hooks=ending.lifecycle_hooks(site),
+        active_deadline_seconds=int(deadline.total_seconds()),
+        workflow_metadata=models.WorkflowMetadata(**run_metadata(NAME, NAMESPACE, SCOPE)),
+        service_account_name=RUNNER,
+        **steps.pod(site),
+    ) as template:
+        preflight = scopes.preflight(site, tries_hooks=tries_hooks)
+        control_plane, workers = scopes.supervised(site, preflight)
+        last = ending.last_step(site)
+
+        # A failed step does not end the Workflow (TOLERATED), so that its message is the report's. Instead, the
+        # conditions of each step check those before it.
         with Steps(name="rollout"):
-            sidecar_works = [_has_not_failed(SIDECAR)] if talosctl.image(site) else []
-            if sidecar_works:
-                _call_trials(SIDECAR, trials.OF_THE_SIDECAR)
-            _call("preflight", preflight, *sidecar_works)
-            rolls = [ROLL]
-            if _tries_hooks(site):
-                call = output_of("preflight", CALL)
-                _call_trials(TRIALS, pasted(call), ROLL, pasted(f"({call}) != ''"))
-                rolls.append(_has_not_failed(TRIALS))
-            _call("control-plane", control_plane, *rolls, without(Scope.WORKERS))
-            _call("workers", workers, *rolls, without(Scope.CONTROL_PLANE), *_control_plane_done(site))
+            if has_sidecar:
+                # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
+                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR}, continue_on=TOLERATED)
+
+            # Refuses a cluster that is unhealthy or would need a spare machine: guards.steps.run_preflight
+            Step(
+                name="preflight",
+                template=preflight,
+                when=SIDECAR_PASSED if has_sidecar else None,
+                continue_on=TOLERATED,
+            )
+
+            if tries_hooks:
+                # Finds a hook that cannot start, before a machine depends on it: guards.drill.verdict.run_verdict
+                Step(
+                    name=TRIALS,
+                    template=TRIALS,
+                    arguments={CALL: pasted(HOOKS_TO_TRY)},
+                    when=all_of(PREFLIGHT_SAYS_ROLL, HAS_HOOKS_TO_TRY),
+                    continue_on=TOLERATED,
+                )
+
+            may_roll = all_of(PREFLIGHT_SAYS_ROLL, TRIALS_PASSED if tries_hooks else None)
+            mode = {ENFORCED: pasted(output_of("preflight", ENFORCED, "1")), AGAIN: "false"} if site.enforced else None
+
+            # Guards etcd's quorum and the budget while the control plane is replaced: guards.steps.run_control_plane
+            Step(
+                name="control-plane",
+                template=control_plane,
+                arguments=mode,
+                when=all_of(may_roll, CONTROL_PLANE_IN_SCOPE),
+                continue_on=TOLERATED,
+            )
+
+            # Guards the budget and the data while the workers are replaced: guards.steps.run_workers
+            Step(
+                name="workers",
+                template=workers,
+                arguments=mode,
+                when=all_of(may_roll, WORKERS_IN_SCOPE, CONTROL_PLANE_DONE, STILL_ROLLING if may_wait else None),
+                continue_on=TOLERATED,
+            )
+
+            # Fails a terminated run. Any afterRollout hooks follow it: guards.steps.run_conclude
             Step(name=NOT_TERMINATED, template=last)
-    tried = of_hooks if _tries_hooks(site) else []
-    more = [*of_hooks, *(trials.templates(site, tried, drill=False) if tried or talosctl.image(site) else [])]
-    return _completed(site, template, RUN_KEPT, more, hooks.workflow_fields(site))
+
+        # The exit handler, also after a failure. Revokes the permits and sets the result: guards.steps.run_report
+        ending.report(site)
+
+    tried = of_hooks if tries_hooks else []
+    of_trials = trials.templates(site, tried, drill=False) if tried or has_sidecar else []
+    return assembled(site, template, RUN_KEPT, [*of_hooks, *of_trials], hooks.workflow_fields(site))
 
 
 @isolated
@@ -127,148 +158,30 @@ def of_drills(site: Site, of_hooks: list[Manifest]) -> Manifest:
 
     It has the arguments of a run, because a hook may refer to them.
     """
-    tried = trials.templates(site, of_hooks, drill=True)
-    longest = max([0, *(each["activeDeadlineSeconds"] for each in tried if each["name"].startswith("try-"))])
+    of_trials = trials.templates(site, of_hooks, drill=True)
     with WorkflowTemplate(
         name=DRILL_TEMPLATE,
         namespace=site.argo.namespace,
         labels=PART_OF | instance_labels(site.argo.instance_id),
-        annotations={
-            "workflows.argoproj.io/title": "CAPI rollout drill",
-            "workflows.argoproj.io/description": OF_DRILLS,
-        },
+        annotations=captions.OF_DRILLS,
         entrypoint="all",
-        arguments=[_argument(knob, site) for knob in ASKED],
-        workflow_metadata=models.WorkflowMetadata(
-            **drill_metadata(_value_of("clusterName"), _value_of("clusterNamespace"))
-        ),
+        arguments=arguments(site),
+        active_deadline_seconds=2 * trials.longest(of_trials) + 15 * 60,
+        workflow_metadata=models.WorkflowMetadata(**drill_metadata(NAME, NAMESPACE)),
         service_account_name=DRILLER,
-        **pod(site),
-        active_deadline_seconds=2 * longest + 15 * 60,
+        **steps.pod(site),
     ) as template:
-        first = step(site, DRILL, output(ROWS, "[]"), output(CALL, ""), evaluates=True)
+        drill = steps.step(site, DRILL, steps.output(ROWS, "[]"), steps.output(CALL, ""), evaluates=True)
+
         with Steps(name="all"):
             if talosctl.image(site):
+                # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
                 Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR})
-            Step(name=DRILL, template=first)
+
+            # Evaluates the preconditions and checks, and sends a test notification: guards.drill.examine.Drill
+            Step(name=DRILL, template=drill)
+
+            # Tries the hooks and storage steps, and prints the result: guards.drill.verdict.run_verdict
             Step(name=TRIALS, template=TRIALS, arguments={CALL: pasted(output_of(DRILL, CALL))})
-    return _completed(site, template, DRILL_KEPT, tried, {})
 
-
-def _tries_hooks(site: Site) -> bool:
-    return site.try_hooks and site.has_hooks
-
-
-def _has_not_failed(name: str) -> str:
-    return f"'{{{{steps.{name}.status}}}}' in ('Succeeded', 'Skipped')"
-
-
-def _call_trials(name: str, call: str, *conditions: str) -> None:
-    """Add a step that runs trials. The Workflow continues after its failure, so later steps must check its status."""
-    when = " && ".join(conditions) or None
-    Step(name=name, template=TRIALS, arguments={CALL: call}, when=when, continue_on=TOLERATED)
-
-
-def _call(name: str, template: Script | Steps, *conditions: str) -> None:
-    """Add a step whose failure does not stop the Workflow (`continueOn`).
-
-    The final report step sets the run's exit code and message.
-    """
-    mode = {ENFORCED: pasted(output_of("preflight", ENFORCED, "1")), AGAIN: "false"}
-    arguments = mode if isinstance(template, Steps) else None
-    Step(name=name, template=template, arguments=arguments, when=" && ".join(conditions) or None, continue_on=TOLERATED)
-
-
-def _control_plane_done(site: Site) -> tuple[str, ...]:
-    done = _has_not_failed(Scope.CONTROL_PLANE)
-    return (done, STILL_ROLLING) if site.suspends or site.max_concurrent_clusters else (done,)
-
-
-def _preflight(site: Site) -> Script:
-    mode = [output(ENFORCED, "1")] if site.enforced else []
-    if _tries_hooks(site):  # an image that does not write the call must fail the trials, not skip them
-        mode.append(output(CALL, "e30="))
-    return step(
-        site, "preflight", output(DECISION, "unknown"), *mode, summary(), timeline(), tells=False, **EXPECTS_MORE
-    )
-
-
-def _scopes(site: Site, preflight: Script) -> Sequence[Script | Steps]:
-    """Return the Argo templates that roll out the control plane and the workers.
-
-    Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
-    """
-    supervisors = [
-        step(site, scope, summary(), timeline(), *_asks_to_wait(site), acts=True, **EXPECTS_MORE) for scope in SCOPES
-    ]
-    if not site.enforced:
-        return supervisors
-    shared = scopes.Shared(preflight, rounds(site), scopes.waiting(site) if site.suspends else None)
-    return [scopes.scope(site, each, shared) for each in supervisors]
-
-
-def _asks_to_wait(site: Site) -> list[Parameter]:
-    return [output(name, "") for name in suspension.OUTPUTS if site.suspends]
-
-
-def _exit_handler(site: Site) -> None:
-    """Define the Workflow's exit handler. It is a single pod, whose message Argo makes that of a failed run."""
-    figures = [output(name, "0") for name in FIGURES]
-    stored = [stored_timeline()] if site.argo.artifacts else []
-    step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
-
-
-def _completed(site: Site, own: WorkflowTemplate, kept: timedelta, more: list[Manifest], fields: Manifest) -> Manifest:
-    template = pinned(with_talosctl(site, own.to_dict()), kept)
-    spec = template["spec"]
-    return in_reading_order(template | {"spec": spec | {"templates": [*spec["templates"], *more]} | fields})
-
-
-def _title_and_description(site: Site) -> tuple[str, str]:
-    if not site.enforced:
-        return "CAPI rollout: watches, and says when to stop", WATCH_MODE
-    if site.enforced == site.clusters:
-        return "CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE
-    names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:NAMED])
-    names += f" and {len(site.enforced) - NAMED} more" if len(site.enforced) > NAMED else ""
-    return "CAPI rollout: enforces or watches, by cluster", f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
-
-
-def _workflow_template(site: Site) -> WorkflowTemplate:
-    title, description = _title_and_description(site)
-    return WorkflowTemplate(
-        name=WORKFLOW_TEMPLATE,
-        namespace=site.argo.namespace,
-        labels=PART_OF | instance_labels(site.argo.instance_id),
-        annotations={"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description},
-        entrypoint="rollout",
-        arguments=[_argument(knob, site) for knob in ASKED],
-        hooks=ending.lifecycle_hooks(site),
-        synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=CLUSTER)]),
-        workflow_metadata=models.WorkflowMetadata(
-            **run_metadata(_value_of("clusterName"), _value_of("clusterNamespace"), _value_of("scope"))
-        ),
-        service_account_name=RUNNER,
-        **pod(site),
-        active_deadline_seconds=int((UNLIMITED if site.waits else parse_duration(site.argo.deadline)).total_seconds()),
-    )
-
-
-def _argument(knob: ParameterSpec, site: Site) -> Parameter:
-    """Return one argument of the WorkflowTemplate.
-
-    A required argument gets a `valueFrom` that names a nonexistent ConfigMap, so the run does not start unless the
-    submitter gives a value. Leaving out both `value` and `valueFrom` would not work: `argo lint` and Argo Server would
-    reject the template's `onExit`.
-    """
-    value, meaning, choices = default_of(site, knob), knob.help, knob.choices
-    if differs(site, knob):
-        value, meaning = "", f"{meaning} Empty: as the site has it for the cluster."
-        choices = choices and ("", *choices)
-    given: dict[str, Any] = {"value": value}
-    if value is None:
-        absent = models.ConfigMapKeySelector(name="capi-rollout-parameter-is-required", key=knob.name)
-        given = {"value_from": models.ValueFrom(config_map_key_ref=absent)}
-    if choices:
-        given["enum"] = list(choices)
-    return Parameter(name=knob.name, description=meaning, **given)
+    return assembled(site, template, DRILL_KEPT, of_trials, {})

@@ -1,4 +1,4 @@
-"""The Argo templates that end a run: the step `not-terminated`, and the `afterRollout` hooks.
+"""The Argo templates that end a run: the step `not-terminated`, the `afterRollout` hooks, and the report.
 
 The hooks are not part of the Workflow's exit handler. Its message becomes the run's, and that of a Steps template is
 always "child failed". They are the exit handler of a step instead, which Argo also runs after `argo stop`.
@@ -9,8 +9,9 @@ from hera.workflows import models
 from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import CONCLUDE, ENDING, HOOKS_ENDED, NOT_TERMINATED
 from workflows.manifests.expressions import TOLERATED, output_of, pasted
-from workflows.manifests.isolated import Step, Steps, Suspend
-from workflows.manifests.steps import output, step
+from workflows.manifests.isolated import Script, Step, Steps, Suspend
+from workflows.manifests.metrics import FIGURES, METRICS
+from workflows.manifests.steps import of_the_run, output, step, stored_timeline, summary, timeline
 from workflows.site import Site
 
 FINISH = "finish"
@@ -37,6 +38,13 @@ def last_step(site: Site) -> Suspend | Steps:
         Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
         Step(name=HOOKS_ENDED, template=not_terminated)
     return ending
+
+
+def report(site: Site) -> Script:
+    """Return the Workflow's exit handler. It is a single pod, whose message Argo makes that of a failed run."""
+    figures = [output(name, "0") for name in FIGURES]
+    stored = [stored_timeline()] if site.argo.artifacts else []
+    return step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
 
 
 def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:

@@ -20,6 +20,16 @@ def output_of(step: str, name: str, default: str = "") -> str:
     return f"steps['{step}'].outputs?.parameters?.['{name}'] ?? '{default}'"
 
 
+def has_not_failed(step: str) -> str:
+    """Return the `when` condition that an earlier step has succeeded or was not needed."""
+    return f"'{{{{steps.{step}.status}}}}' in ('Succeeded', 'Skipped')"
+
+
+def all_of(*conditions: str | None) -> str:
+    """Return the `when` condition that all of these hold. None stands for one that does not apply."""
+    return " && ".join(filter(None, conditions))
+
+
 def inputs(*names: str) -> list[Parameter]:
     """Return a required Argo template input parameter for each name."""
     return [Parameter(name=name) for name in names]

@@ -1,15 +1,18 @@
-"""The Argo templates that roll out the control plane or the workers in enforce mode.
+"""The Argo templates that check the cluster, and roll out the control plane or the workers.
 
-One step grants the permits to remove machines. In parallel, other steps run each machine's hooks and display its
-progress in the Argo UI. Further steps make the run wait, such as for an approval or for the `maxConcurrentClusters`
-semaphore.
+In enforce mode, one step grants the permits to remove machines. In parallel, other steps run each machine's hooks and
+display its progress in the Argo UI. Further steps make the run wait, such as for an approval or for the
+`maxConcurrentClusters` semaphore.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from hera.workflows import models
 
+from guards.parameters import SCOPES
 from guards.shared import suspension
+from guards.shared.hooks import CALL
 from guards.shared.semaphore import ENFORCED, LIMIT, QUEUE, SEMAPHORE
 from guards.shared.stages import ROUNDS
 from guards.shared.suspension import (
@@ -26,6 +29,7 @@ from guards.shared.suspension import (
 )
 from workflows.manifests.expressions import given, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
+from workflows.manifests.rounds import rounds
 from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline
 from workflows.site import Site
 
@@ -46,7 +50,34 @@ class Shared:
     waiting: Steps | None
 
 
-def scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
+def preflight(site: Site, *, tries_hooks: bool) -> Script:
+    """Return the Argo template of the step that decides whether the run may start."""
+    results = [output(DECISION, "unknown")]
+    if site.enforced:
+        results.append(output(ENFORCED, "1"))
+    if tries_hooks:  # an image that does not write the call must fail the trials, not skip them
+        results.append(output(CALL, "e30="))
+    return step(site, "preflight", *results, summary(), timeline(), tells=False, **EXPECTS_MORE)
+
+
+def supervised(site: Site, checks: Script) -> Sequence[Script | Steps]:
+    """Return the Argo templates that roll out the control plane and the workers. `checks` is that of preflight.
+
+    Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
+    """
+
+    def supervisor(name: str) -> Script:
+        asks_to_wait = [output(each, "") for each in suspension.OUTPUTS if site.suspends]
+        return step(site, name, summary(), timeline(), *asks_to_wait, acts=True, **EXPECTS_MORE)
+
+    supervisors = [supervisor(name) for name in SCOPES]
+    if not site.enforced:
+        return supervisors
+    shared = Shared(checks, rounds(site), _waiting(site) if site.suspends else None)
+    return [_scope(site, each, shared) for each in supervisors]
+
+
+def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
     """Return the Argo template that rolls out either the control plane or the workers.
 
     `supervisor` is the step that monitors that rollout and grants its permits. If the run is suspended, for example for
@@ -133,7 +164,7 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
     return work
 
 
-def waiting(site: Site) -> Steps:
+def _waiting(site: Site) -> Steps:
     """Return the Argo template for a run that is waiting, for example for an approval.
 
     It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.

@@ -58,6 +58,11 @@ def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifes
     return [names_first(each) for each in (both, pinned_step(_verdict(site, trials, drill), account), *pods)]
 
 
+def longest(templates: list[Manifest]) -> int:
+    """Return the seconds that the slowest trial among these templates may take."""
+    return max((each["activeDeadlineSeconds"] for each in templates if each["name"].startswith(f"{TRY}-")), default=0)
+
+
 def _of_hooks(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[tuple[Trial, Hook, Manifest]]:
     listed = [(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if built]
     for phase, hook in listed:

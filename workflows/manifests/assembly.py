@@ -1,0 +1,21 @@
+"""Turn a Hera WorkflowTemplate into its manifest, with all that Hera cannot express."""
+
+from datetime import timedelta
+
+from workflows.manifests.isolated import WorkflowTemplate
+from workflows.manifests.key_order import in_reading_order
+from workflows.manifests.metadata import Manifest
+from workflows.manifests.pinning import pinned
+from workflows.manifests.talosctl import with_talosctl
+from workflows.site import Site
+
+
+def assembled(site: Site, own: WorkflowTemplate, kept: timedelta, more: list[Manifest], fields: Manifest) -> Manifest:
+    """Return the manifest of `own`, with the further templates `more` and the further `fields` of its spec.
+
+    Only the templates of `own` get the sidecar and the pinned defaults, so that none of them reaches a user's hook.
+    `kept` is how long a finished Workflow is retained.
+    """
+    template = pinned(with_talosctl(site, own.to_dict()), kept)
+    spec = template["spec"]
+    return in_reading_order(template | {"spec": spec | {"templates": [*spec["templates"], *more]} | fields})
