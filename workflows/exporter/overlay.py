@@ -12,6 +12,7 @@ from workflows.manifests import argocd, backstop, hooks, kustomize, monitoring, 
 from workflows.manifests import cluster as homelab
 from workflows.manifests.admission import health, objects
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.template_text import as_text
 from workflows.sensor import trigger
 from workflows.site import RESERVED_OVERLAYS, Cluster, Site, SiteError
 from workflows.site.model import exportable
@@ -58,10 +59,11 @@ def rendered(site: Site) -> dict[PurePosixPath, str]:
     files = {ROOT / path: documents for path, documents in _files(site)}
     if site.bundle:
         files[BUNDLE / KUSTOMIZATION] = [kustomize.bundle("../management/argo-workflows", "../management/capi-rollout")]
-    texts = {path: yamls.dump_all(documents) for path, documents in files.items()}
-    steps = ROOT / "argo-workflows" / TEMPLATE_FILE
-    texts[steps] = yamls.anchored(texts[steps], "settings", settings.in_template(site))
-    return {path: HEADER + text for path, text in texts.items()}
+    return {path: HEADER + "---\n".join(map(_text, documents)) for path, documents in files.items()}
+
+
+def _text(document: Manifest) -> str:
+    return as_text(document) if document.get("kind") == "WorkflowTemplate" else yamls.dump(document)
 
 
 def kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:

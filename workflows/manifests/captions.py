@@ -1,5 +1,9 @@
 """What the WorkflowTemplates say about themselves to a person."""
 
+from guards.shared.hooks import PREFIX, Phase
+from guards.shared.stages import ROUNDS
+from guards.shared.trials import TRIALS, TRY
+from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 
 WATCH_MODE = (
@@ -38,3 +42,79 @@ def of_runs(site: Site) -> dict[str, str]:
     names += f" and {len(site.enforced) - NAMED} more" if len(site.enforced) > NAMED else ""
     both = f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
     return _described("CAPI rollout: enforces or watches, by cluster", both)
+
+
+_OF_A_SCOPE = {
+    "{}": "Watches the {} and fails if too many are down. In enforce mode, permits each removal.",
+    "roll-{}": "Replaces the {}. If that has to wait, for example for an approval, it starts again afterwards.",
+    "supervise-{}": "Supervises the {}, and in parallel runs their rounds. After a wait, repeats preflight first.",
+    "queue-{}": "Takes a slot of maxConcurrentClusters, repeats preflight, supervises the {} and runs their rounds.",
+}
+_MACHINES = {"control-plane": "control-plane machines", "workers": "workers"}
+_OF_TEMPLATES = {
+    "rollout": "The entrypoint. After a failed step, `when` skips all but the last one, and `report` fails the run.",
+    "preflight": "Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.",
+    **{name.format(scope): text.format(of) for name, text in _OF_A_SCOPE.items() for scope, of in _MACHINES.items()},
+    "rounds": "One round per machine. Calls itself until `round` is `none`; after a failed round, it is empty.",
+    "next": "Waits until the supervising step announces a machine, and outputs it as `round`.",
+    "round": "Splits `round` into its fields.",
+    "machine": "One machine's replacement, and any hooks around it. The supervising step grants the permit.",
+    "stage": "Waits until afterMachine hooks are due, or else until the next machine is announced. Changes nothing.",
+    "before-rollout": "The beforeRollout hooks, once before the first machine. If one fails, no machine is removed.",
+    "before-machine": "The beforeMachine hooks. If one fails, the machine stays and the run fails.",
+    "after-machine": "The afterMachine hooks. If one fails, the run fails, and the next run repeats them.",
+    "after-rollout": "The afterRollout hooks. If one fails, the others still run.",
+    "waiting": "The run waits for an approval, a window or a check, and permits nothing meanwhile.",
+    "wait": "Watches the cluster during a wait, and decides whether the run continues.",
+    "wait-for-approval": "Resume this node to approve. It ends by itself if the approval is no longer needed.",
+    "ending": "The last step, also after a failure. Runs `finish`, and fails if the run is terminated.",
+    "not-terminated": "Fails if the run was terminated, which Argo would otherwise show as Succeeded.",
+    "ended": "Does nothing. Its exit hook is `finish`, which Argo also runs after `argo stop`.",
+    "finish": "Runs `conclude`, and then the afterRollout hooks that it names.",
+    "conclude": "Revokes the permits, and names the afterRollout hooks that are due.",
+    "cut-short": "Runs `finish` if the entrypoint failed before its last step, for example after `argo stop`.",
+    "report": "The exit handler, also after a failure or `argo stop`. Revokes the permits, notifies, sets the result.",
+    "trials": "Tries what `call` names, before a machine depends on it. Fails if `verdict` does.",
+    "verdict": "Waits for the trials, and explains each one that fails or cannot start.",
+    "try": "The trials, in parallel.",
+    "try-talosctl": "Tries whether the talosctl sidecar starts.",
+    "all": "The entrypoint.",
+    "drill": "Evaluates the preconditions and checks, and sends a test notification.",
+    "backstop": "Starts a run for each control plane whose event was lost.",
+}
+_IN_WATCH_MODE = _OF_TEMPLATES | {
+    **{
+        scope: f"Watches the {of}, and fails if too many are down. Holds nothing back."
+        for scope, of in _MACHINES.items()
+    },
+    "report": "The exit handler, also after a failure or `argo stop`. Notifies, and sets the result.",
+}
+
+
+def of_templates(manifest: Manifest) -> dict[str, str]:
+    """Return the comment above each template of an exported WorkflowTemplate, by name."""
+    names = [each["name"] for each in manifest["spec"]["templates"]]
+    return {name: _of_template(name, _OF_TEMPLATES if ROUNDS in names else _IN_WATCH_MODE) for name in names}
+
+
+def _of_template(name: str, known: dict[str, str]) -> str:
+    for phase in Phase:
+        if name.startswith(start := f"{PREFIX}{phase.template}-"):
+            return f"The {phase} hook {name.removeprefix(start)}."
+        if name.startswith(start := f"{TRY}-{phase.template}-"):
+            return f"The trial of the {phase} hook {name.removeprefix(start)}."
+    return known[name.rstrip("0123456789").removesuffix("-")]  # numbered templates share one
+
+
+def legend(manifest: Manifest) -> list[str]:
+    """Return the lines of the comment at the top of an exported WorkflowTemplate."""
+    names = {each["name"] for each in manifest["spec"]["templates"]}
+    lines = [
+        "The templates are in the order of a run. Under `steps`, `- -` waits for the steps before it, and a further",
+        "`-` runs in parallel. An alias such as *NAME-inputs repeats the `inputs` of NAME, marked with &NAME-inputs.",
+    ]
+    if names & {TRIALS, *(phase.template for phase in Phase)}:
+        lines.append("`call` is base64 of JSON: the hooks or trials to run, and the values of that run. e30= is {}.")
+    if f"{TRY}-talosctl" in names:
+        lines.append("The constant `call` of the step `talosctl` names only its own trial, with empty values.")
+    return lines

@@ -75,7 +75,8 @@ def workflow_fields(site: Site) -> Manifest:
 def without_code(site: Site, template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the templates and arguments of Python hooks emptied, and their trials removed.
 
-    `doctor` can then compare two WorkflowTemplates without importing the hook files.
+    `doctor` can then compare two WorkflowTemplates without importing the hook files. The templates are sorted by name,
+    because their order has no effect and differs between releases.
     """
     names = {_name(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if hook.python is not None}
 
@@ -89,7 +90,7 @@ def without_code(site: Site, template: Manifest) -> Manifest:
 
     spec = template["spec"]
     kept = (each for each in spec.get("templates", []) if not (names and _OF_TRIALS.match(each.get("name", ""))))
-    return template | {"spec": spec | {"templates": list(map(reduced, kept))}}
+    return template | {"spec": spec | {"templates": sorted(map(reduced, kept), key=lambda each: each.get("name", ""))}}
 
 
 def _name(phase: Phase, hook: Hook) -> str:

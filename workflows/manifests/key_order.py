@@ -1,22 +1,43 @@
-"""Order the keys of a Hera object's manifest for human readers."""
+"""Order the keys and templates of a Hera object's manifest for human readers."""
 
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from workflows.manifests.metadata import Manifest
 
+_OF_THE_SPEC = ("entrypoint", "onExit", "hooks", "synchronization", "arguments")
+_OF_A_TEMPLATE = ("name", "annotations", "inputs", "steps", "dag", "suspend", "script", "container", "outputs")
+
 
 def in_reading_order(template: Manifest) -> Manifest:
-    """Return the template with its keys in reading order: names, entrypoint and arguments first, templates last."""
-    spec = names_first(template["spec"])
-    ordered = {key: spec.pop(key) for key in ("entrypoint", "arguments") if key in spec}
-    templates = spec.pop("templates")
-    return {**names_first(template), "spec": {**ordered, **spec, "templates": templates}}
+    """Return the WorkflowTemplate with the entrypoint first, and its templates last and in the order of a run."""
+    spec = _with_first(_OF_THE_SPEC, names_first(template["spec"]))
+    templates = [_with_first(_OF_A_TEMPLATE, each) for each in spec.pop("templates")]
+    hooks = [hook["template"] for event, hook in spec.get("hooks", {}).items() if event != "exit"]
+    roots = [spec["entrypoint"], *hooks, spec.get("onExit", "")]
+    order = list(_reached(roots, {each["name"]: each for each in templates}))
+    templates.sort(key=lambda each: order.index(each["name"]) if each["name"] in order else len(order))
+    return {**names_first(template), "spec": {**spec, "templates": templates}}
+
+
+def _reached(names: Iterable[str], left: dict[str, Manifest]) -> Iterator[str]:
+    """Take these templates from `left` and yield their names, each followed by those that it is the first to call."""
+    for name in names:
+        if template := left.pop(name, None):
+            yield name
+            steps = [step for group in template.get("steps", []) for step in group]
+            steps += template.get("dag", {}).get("tasks", [])
+            calls = (each for step in steps for each in (step, *step.get("hooks", {}).values()))
+            yield from _reached((each.get("template", "") for each in calls), left)
 
 
 def names_first(part: Any) -> Any:
     if isinstance(part, list):
         return [names_first(item) for item in part]
     if isinstance(part, dict):
-        head = {key: part[key] for key in ("name", "template") if key in part}
-        return head | {key: names_first(value) for key, value in part.items()}
+        return _with_first(("name", "template", "when"), {key: names_first(value) for key, value in part.items()})
     return part
+
+
+def _with_first(keys: Iterable[str], part: Manifest) -> Manifest:
+    return {key: part[key] for key in keys if key in part} | part

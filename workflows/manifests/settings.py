@@ -40,15 +40,6 @@ def are_separate(site: Site) -> bool:
     return len(json.dumps(values_by_cluster(site))) > INLINE or size(site_values(site)) > INLINE
 
 
-def in_template(site: Site) -> str:
-    """Return the YAML with the config file's run parameters, which the WorkflowTemplate passes to every step as the
-    `siteValues` input.
-
-    Return "" if there are none.
-    """
-    return of_unlisted(site)["siteValues"] if are_separate(site) else site_values(site)
-
-
 def semaphore(site: Site) -> list[Manifest]:
     """Return the semaphore's ConfigMap in a list, which is empty if `maxConcurrentClusters` is not set."""
     limit = site.max_concurrent_clusters

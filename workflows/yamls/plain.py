@@ -5,7 +5,7 @@ so any string that either could read as a boolean, a number or null is quoted.
 """
 
 import re
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable
 from functools import lru_cache
 from typing import Any
 
@@ -57,25 +57,6 @@ def dump(document: Any) -> str:
 def dump_all(documents: Iterable[Any]) -> str:
     """Serialize several YAML documents, separated by `---`."""
     return "---\n".join(dump(document) for document in documents)
-
-
-def anchored(written: str, name: str, text: str) -> str:
-    """Deduplicate the string `text` in serialized YAML.
-
-    In each document, its first occurrence gets the anchor `name` and later ones become aliases.
-    """
-
-    def events() -> Iterator[yaml.Event]:
-        seen = False
-        for event in yaml.parse(written, Loader=SafeLoader):
-            if isinstance(event, yaml.DocumentStartEvent):
-                seen = False
-            elif isinstance(event, yaml.ScalarEvent) and event.value == text:
-                event.anchor = name
-                event, seen = yaml.AliasEvent(name) if seen else event, True
-            yield event
-
-    return str(yaml.emit(events(), Dumper=_Dumper, width=2**31 - 1, allow_unicode=True)) if text else written
 
 
 class _Loader(SafeLoader):

@@ -114,11 +114,8 @@ def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_
     text = rendered(site)[FILE]
     assert settings.are_separate(site) is separate
     assert plain.load(text) == template.build(site)
-    assert (text.count(": &settings |\n"), text.count(": *settings\n")) == (1, len(inputs(plain.load(text))) - 1)
-
-
-def test_exported_template_omits_the_settings_yaml_anchor_if_the_config_has_no_run_settings(watch_site: Site) -> None:
-    assert "&settings" not in rendered(watch_site)[FILE]
+    assert text.count("name: siteValues") == 1
+    assert text.count(": *preflight-inputs\n") == len(inputs(plain.load(text))) - 1
 
 
 @pytest.mark.thorough

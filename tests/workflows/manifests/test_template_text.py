@@ -1,0 +1,187 @@
+"""The exported WorkflowTemplate can be reviewed, and every reader gets the manifest from it."""
+
+import difflib
+import json
+import pkgutil
+import re
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from hypothesis import example, given
+from hypothesis import strategies as st
+
+from guards.shared.hooks import Phase
+from tests.support.export import kustomized
+from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
+from tests.workflows.manifests.reading import names, part
+from workflows import Site, export, template
+from workflows.exporter.overlay import ROOT, TEMPLATE_FILE
+from workflows.manifests import hooks
+from workflows.manifests.template_text import as_text
+from workflows.yamls import plain
+from workflows.yamls.reading import documents
+
+CODE = """
+    @script()
+    def hook(machine):
+        return f"Grüße an {machine}"
+    @script()
+    def other(node):
+        import requests
+        requests.post("http://tickets", json={"node": node}).raise_for_status()
+    box = Container(name="box", image="box:1", args=["{{inputs.parameters.node}}"], inputs=[Parameter(name="node")])
+"""
+HOOKS = {phase.value: [MINE, NOTIFY, DRAIN] for phase in Phase}
+EVERYTHING: dict[str, Any] = {
+    "tryHooks": True,
+    "storage": [{"kind": "rook", "disks": "wiped"}],
+    "windows": ["sat 22:00 6h"],
+    "maxConcurrentClusters": 2,
+    "preconditions": {"talosctl": {"tag": "v1.13.9"}},
+}
+
+
+def built(folder: Path, given: Any = None, **more: Any) -> Any:
+    return template.build(written(folder, given, CODE, **more))
+
+
+def lines(folder: Path, given: Any = None, **more: Any) -> list[str]:
+    return as_text(built(folder, given, **more)).splitlines()
+
+
+@pytest.fixture(scope="module")
+def everything(tmp_path_factory: pytest.TempPathFactory) -> Any:
+    return built(tmp_path_factory.mktemp("everything"), HOOKS, **EVERYTHING)
+
+
+# --- it can be reviewed ---
+
+
+def test_example_has_at_most_600_lines(repository: Path) -> None:
+    assert (repository / ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 600
+
+
+def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
+    found = built(tmp_path, {phase.value: [NOTIFY] for phase in Phase}, tryHooks=True, windows=["sat 22:00 6h"])
+    expected = """
+        rollout preflight trials roll-control-plane supervise-control-plane control-plane rounds machine
+        before-rollout before-machine hook-before-machine-notify stage after-machine waiting roll-workers workers
+        not-terminated after-rollout cut-short report
+    """.split()  # noqa: SIM905 - shorter than a list
+    order = names(found["spec"]["templates"])
+    assert [name for name in order if name in expected] == expected
+    assert (order[0], order[-1]) == ("rollout", "report")
+
+
+def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
+    commented = dict(re.findall(r"^  # (.+)\n  - name: (.+)$", as_text(everything), re.MULTILINE))
+    assert list(commented.values()) == names(everything["spec"]["templates"])
+
+
+def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> None:
+    text = as_text(everything)
+    assert '\n            return f"Grüße an {machine}"\n' in text
+    assert not re.search(r"(steps|arguments|when|continueOn): \*", text)
+
+
+@pytest.mark.parametrize(
+    "further",
+    [NOTIFY | {"name": "other"}, DRAIN, {"name": "other", "python": "mine.py:box"}, MINE | {"name": "other"}],
+    ids=["container", "templateRef", "Container", "script"],
+)
+def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_path: Path) -> None:
+    before, after = (
+        lines(tmp_path, {"beforeMachine": [MINE, NOTIFY, *more]}, tryHooks=True) for more in ([], [further])
+    )
+    assert 0 < len(after) - len(before) <= 80
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"image": {"name": "registry.example.org/capi-rollout/guards", "tag": "0.2.1"}},
+        {"podTemplate": {"resources": {"limits": {"memory": "1Gi"}}}},
+        {"windows": ["sun 22:00 6h"]},
+        {"parameters": {"workersTimeout": "90m"}},
+        {"preconditions": {"talosctl": {"tag": "v1.13.10"}}},
+    ],
+    ids=lambda change: next(iter(change)),
+)
+@pytest.mark.thorough
+def test_changing_one_value_changes_one_line(change: Any, everything: Any, tmp_path: Path) -> None:
+    changed = difflib.unified_diff(as_text(everything).splitlines(), lines(tmp_path, HOOKS, **EVERYTHING | change), n=0)
+    assert [line[0] for line in changed if re.match("[-+] ", line)] == ["-", "+"]
+
+
+def test_functions_that_the_source_of_the_template_names_exist() -> None:
+    named = re.findall(r"# .*: (guards\.[\w.]+)$", Path(template.__file__).read_text(), re.MULTILINE)
+    assert {"guards.steps.run_preflight", "guards.steps.run_report"} <= set(named)
+    for name in named:
+        pkgutil.resolve_name(name)
+
+
+# --- it means the same ---
+
+TEXTS = st.text() | st.text(alphabet="ay0.,:#-'\"{}[]&*?|> \n\tü") | st.sampled_from(["a && b " * 20 + "c", "x" * 70])
+KEYS = st.sampled_from(["name", "value", "image", "when", "steps", "<<", "a: b", "1"])
+VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers() | TEXTS, lambda inner: st.lists(inner) | st.dictionaries(KEYS, inner)
+)
+
+
+@pytest.mark.thorough
+@given(st.lists(VALUES, min_size=1, max_size=3))
+@example([{"image": 1}, {"image": True}, {"image": "1"}])
+@example([[{"name": "a", "image": "b"}, {"name": "a", "image": "c"}]])
+@example([["a\n\n", " a\nb", "a \nb", "a\n\tb", ["a\n# b\n"]], {"when": "a  && b " * 20 + "c"}])
+def test_any_template_parses_to_what_was_written(values: list[Any]) -> None:
+    templates = [{"name": name, "data": value} for name in ("wait", "report") for value in values]
+    manifest = {"spec": {"entrypoint": "wait", "templates": templates}}
+    assert json.dumps(plain.load(as_text(manifest)), sort_keys=True) == json.dumps(manifest, sort_keys=True)
+
+
+def test_verify_reads_the_manifest_from_the_text(everything: Any) -> None:
+    assert next(documents(as_text(everything), TEMPLATE_FILE)).plain() == everything
+
+
+@pytest.mark.thorough
+def test_kubectl_and_argo_read_the_text(everything: Any, tool: Callable[[str], str], tmp_path: Path) -> None:
+    (file := tmp_path / TEMPLATE_FILE).write_text(as_text(everything))
+    command = [tool("kubectl"), "patch", "--local", "--type=merge", "--patch={}", "-o=json", "-f", str(file)]
+    assert json.loads(subprocess.run(command, capture_output=True, check=True).stdout) == everything
+
+    file.write_text(as_text(built(tmp_path, {"afterMachine": [MINE, NOTIFY]}, **EVERYTHING)))
+    done = subprocess.run([tool("argo"), "lint", "--offline", "--strict", file], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.thorough
+def test_kustomize_replaces_each_aliased_image_and_patches_only_the_named_template(
+    everything: Any, kustomize: str, repository: Path, tmp_path: Path
+) -> None:
+    site = Site.load(written(tmp_path, HOOKS, CODE, **EVERYTHING))
+    export(site, tmp_path)
+    file = tmp_path / ROOT / "argo-workflows/kustomization.yaml"
+    (documented,) = re.findall(r"```yaml\n(patches:.*?)```", (repository / "docs/python.md").read_text(), re.DOTALL)
+    place = names(everything["spec"]["templates"]).index("preflight")
+    mine = yaml.safe_load(file.read_text()) | yaml.safe_load(documented.replace("/1/", f"/{place}/"))
+    mine["images"][0]["newName"] = "mirror/guards"
+    target = {"select": {"name": everything["metadata"]["name"]}}
+    target["fieldPaths"] = ["spec.templates.[name=preflight].retryStrategy.limit"]
+    mine["replacements"] = [{"sourceValue": "7", "targets": [target]}]
+    file.write_text(yaml.safe_dump(mine))
+
+    expected = json.loads(json.dumps(everything).replace(site.image.name, "mirror/guards"))
+    part(expected, "preflight")["priorityClassName"] = "urgent"
+    part(expected, "preflight")["retryStrategy"]["limit"] = "7"
+    assert expected in kustomized.build(kustomize, file.parent)
+
+
+def test_doctor_compares_templates_in_any_order(site: Site) -> None:
+    exported = template.build(site)
+    earlier = exported | {"spec": exported["spec"] | {"templates": exported["spec"]["templates"][::-1]}}
+    assert hooks.without_code(site, earlier) == hooks.without_code(site, exported)

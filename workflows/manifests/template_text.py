@@ -1,0 +1,169 @@
+"""Write a WorkflowTemplate as YAML that a person can review. It parses to exactly the manifest.
+
+Each template has a comment, short collections take one line, and what templates have in common is written once and
+then aliased. PyYAML can do none of this. There are no merge keys, which kubectl's strict parser can reject.
+"""
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import lru_cache
+from itertools import chain, count
+from typing import Any
+
+from workflows.manifests import captions
+from workflows.manifests.metadata import Manifest
+from workflows.yamls import plain
+
+WIDTH = 120
+_SHORT = 32
+"""The width of a list item that shares its line with others."""
+_SETTINGS = frozenset({"image", "resources"})
+"""Keys that are aliased however short they are, so that a change in the config file changes one line."""
+_IN_BLOCKS = _SETTINGS | {"description", "template", "templateRef"}
+"""Keys whose mapping never shares one line: containers, the parameters of a run, and steps."""
+_FLOW_OF_CONTROL = frozenset({"steps", "dag"})
+"""Keys below which nothing is aliased, so that the order of a run can be read in place."""
+
+
+@dataclass
+class _Line:
+    head: str
+    value: str = ""
+    anchor: str = ""
+
+    def __str__(self) -> str:
+        return " ".join(filter(None, (self.head, self.anchor and f"&{self.anchor}", self.value)))
+
+
+def as_text(manifest: Manifest) -> str:
+    """Return the YAML of a WorkflowTemplate."""
+    head = {key: value for key, value in manifest.items() if key != "spec"}
+    spec = {key: value for key, value in manifest["spec"].items() if key != "templates"}
+    writer, comments = _Writer(), captions.of_templates(manifest)
+    lines = [_Line(f"# {each}") for each in captions.legend(manifest)]
+    lines += [*writer.block(head, "", owner=""), _Line("spec:"), *writer.block(spec, "  ", owner="")]
+    lines.append(_Line("  templates:"))
+    for template in manifest["spec"]["templates"]:
+        lines.append(_Line(f"  # {comments[template['name']]}"))
+        lines += _as_item(writer.block(template, "    ", owner=template["name"]), "  ")
+    return "".join(f"{line}\n" for line in lines)
+
+
+class _Writer:
+    """Remembers what it has written. Anchors are named after `owner`, the nearest name. Without one, none is set."""
+
+    def __init__(self) -> None:
+        self._written: dict[str, tuple[_Line, str]] = {}
+        self._anchors: set[str] = set()
+
+    def block(self, part: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
+        if isinstance(part, dict):
+            owner = owner and str(part.get("name") or owner)
+            return [line for key, value in part.items() for line in self._entry(key, value, indent, owner)]
+        return [line for item in part for line in self._item(item, indent, owner)]
+
+    def _item(self, item: Any, indent: str, owner: str) -> list[_Line]:
+        line = _Line(f"{indent}-")
+        if _is_collection(item) and not _one_line(item, line.head):
+            return _as_item(self.block(item, f"{indent}  ", owner), indent)
+        return self._filled(line, item, indent, owner)
+
+    def _entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
+        line = _Line(f"{indent}{_scalar(key, in_flow=False)}:")
+        owner = "" if key in _FLOW_OF_CONTROL else owner
+        if key == "when" and isinstance(value, str) and (conditions := _conditions(value, line.head)):
+            return [_Line(line.head, ">-"), *(_Line(f"{indent}  {each}") for each in conditions)]
+        identity = json.dumps([key, value], sort_keys=True)
+        if owner and identity in self._written:
+            return [_Line(line.head, f"*{self._anchor(*self._written[identity])}")]
+        lines = self._filled(line, value, indent, owner)
+        if owner and (len(lines) > 1 or key in _SETTINGS):
+            self._written[identity] = line, re.sub(r"[^\w-]", "-", f"{owner}-{key}", flags=re.ASCII)
+        return lines
+
+    def _filled(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
+        """Put the value, or its start, on `line`. Return that line and those below it."""
+        if isinstance(value, str) and _fits_a_block(value):
+            line.value = "|" if value.endswith("\n") else "|-"
+            return [line, *(_Line(each and f"{indent}  {each}") for each in value.splitlines())]
+        line.value = _one_line(value, line.head) if _is_collection(value) else _scalar(value, in_flow=False)
+        if line.value:
+            return [line]
+        if isinstance(value, list) and all(0 < len(_flow(item)) <= _SHORT for item in value):
+            line.value = "["
+            return [line, *_rows(value, f"{indent}  ")]
+        return [line, *self.block(value, indent if isinstance(value, list) else f"{indent}  ", owner)]
+
+    def _anchor(self, line: _Line, name: str) -> str:
+        if not line.anchor:
+            candidates = chain([name], (f"{name}-{number}" for number in count(2)))
+            line.anchor = next(each for each in candidates if each not in self._anchors)
+            self._anchors.add(line.anchor)
+        return line.anchor
+
+
+def _as_item(lines: list[_Line], indent: str) -> list[_Line]:
+    lines[0].head = f"{indent}- {lines[0].head.lstrip()}"
+    return lines
+
+
+def _rows(items: list[Any], indent: str) -> Iterator[_Line]:
+    """Yield the rest of a flow sequence, with as many items on each line as fit."""
+    row = ""
+    for text in map(_flow, items):
+        if len(f"{indent}{row}{text},") > WIDTH and row:
+            yield _Line(f"{indent}{row.rstrip()}")
+            row = ""
+        row += f"{text}, "
+    yield _Line(f"{indent}{row.removesuffix(', ')}]")
+
+
+def _conditions(when: str, head: str) -> list[str]:
+    """Return a long condition as the lines of a folded scalar, or nothing if it stays on one line."""
+    is_foldable = when.isprintable() and when == " ".join(when.split())
+    return re.split(r" (?=&& )", when) if is_foldable and len(f"{head} {when}") > WIDTH and " && " in when else []
+
+
+def _is_collection(value: Any) -> bool:
+    return bool(value) and isinstance(value, dict | list)
+
+
+def _one_line(value: Any, head: str) -> str:
+    """Return a collection in flow style, or "" if it does not fit. A name and its value always stay together."""
+    text = _flow(value)
+    is_pair = isinstance(value, dict) and value.keys() == {"name", "value"}
+    return text if is_pair or len(f"{head} {text}") <= WIDTH else ""
+
+
+def _flow(value: Any) -> str:
+    """Return a value in flow style, or "" if it has a part that needs lines of its own."""
+    if not _is_collection(value):
+        return "" if isinstance(value, str) and _fits_a_block(value) else _scalar(value, in_flow=True)
+    if isinstance(value, list):
+        items = [_flow(item) for item in value]
+        return f"[{', '.join(items)}]" if all(items) else ""
+    entries = {_scalar(key, in_flow=True): _flow(item) for key, item in value.items()}
+    if value.keys() & _IN_BLOCKS or not all(entries.values()):
+        return ""
+    return "{" + ", ".join(f"{key}: {item}" for key, item in entries.items()) + "}"
+
+
+def _fits_a_block(text: str) -> bool:
+    """Return whether a text of several lines survives as a literal block, also if an editor trims trailing spaces."""
+    is_printable = re.sub(r"[\n\t]", "", text).isprintable()
+    return "\n" in text and is_printable and not re.search(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z", text)
+
+
+def _scalar(value: Any, *, in_flow: bool) -> str:
+    return _text(value, in_flow) if isinstance(value, str) else plain.dump([value])[2:-1]
+
+
+@lru_cache(4096)
+def _text(text: str, in_flow: bool) -> str:
+    if plain.is_plain(text) and not (in_flow and re.search("[,:]", text)):
+        return text
+    if '"' in text and text.isprintable():
+        return "'" + text.replace("'", "''") + "'"
+    return json.dumps(text) if re.fullmatch(r"[ -~\n]*", text) else plain.dump([text])[2:-1]
