@@ -24,6 +24,20 @@ hold 4,095 batches, more than fit into a Workflow.
 
 _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _GIVEN = f"inputs.parameters.{ROUND}"
+_ROUNDS = [f"{ROUND}-{letter}" for letter in "abcdefghij"[:BATCH]]
+_MORE, _REST = "more", "rest"
+
+_HAS_BEGUN = f"steps['{_ROUNDS[0]}'].status != 'Skipped'"
+"""False if `next` found no round, or failed. No further batch may follow then, or the loop would spin."""
+_HAS_NOT_ENDED = f"all({_ROUNDS}, steps[#].outputs?.parameters?.{ROUND} != '{NO_ROUND}')"
+_LATEST = (
+    f"let ran = findLast({[*_ROUNDS, _MORE, _REST]}, steps[#].status != 'Skipped');\n"
+    f"ran == nil ? '{NO_ROUND}' : "
+    f"(steps[ran].outputs?.parameters?.{ROUND} ?? (ran in {[_MORE, _REST]} ? '{NO_ROUND}' : ''))"
+)
+"""The output of the last step that ran. A failed round has none, and leaves the following one unknown. A failed batch
+ends the loop.
+"""
 
 
 def rounds(site: Site) -> Steps:
@@ -36,8 +50,8 @@ def rounds(site: Site) -> Steps:
     optional = [Parameter(name=ROUND, default=""), Parameter(name="levels", default=str(LEVELS))]
     with Steps(name=ROUNDS, inputs=[*inputs("id", "scope"), *optional]) as batch:
         Step(name=NEXT, template=first, arguments=_of_pod("0"), when=pasted(f"{_GIVEN} == ''"), continue_on=TOLERATED)
-        following = latest = f"{_GIVEN} != '' ? {_GIVEN} : ({_or_none(NEXT)})"
-        for name in (f"{ROUND}-{letter}" for letter in "abcdefghij"[:BATCH]):
+        following = f"{_GIVEN} != '' ? {_GIVEN} : ({output_of(NEXT, ROUND)})"
+        for name in _ROUNDS:
             Step(
                 name=name,
                 template=one,
@@ -46,24 +60,19 @@ def rounds(site: Site) -> Steps:
                 continue_on=TOLERATED,
             )
             following = output_of(name, ROUND)
-            latest = _unless_skipped(name, following, latest)
-        for name in ("more", "rest"):
-            deeper = {ROUND: pasted(latest), "levels": pasted("asInt(inputs.parameters.levels) - 1")}
-            Step(
-                name=name,
-                template=ROUNDS,
-                arguments=deeper | given("id", "scope"),
-                when=pasted(f"({latest}) != '{NO_ROUND}' && inputs.parameters.levels != '1'"),
-                continue_on=TOLERATED,
-            )
-            latest = _unless_skipped(name, output_of(name, ROUND, NO_ROUND), latest)
-    batch.outputs = outputs(round=latest)
+        _deeper(_MORE, following, when=f"{_HAS_BEGUN} && {_HAS_NOT_ENDED} && inputs.parameters.levels != '1'")
+        following = output_of(_MORE, ROUND, NO_ROUND)
+        _deeper(_REST, following, when=f"steps['{_MORE}'].status != 'Skipped' && ({following}) != '{NO_ROUND}'")
+    batch.outputs = outputs(round=_LATEST)
     return batch
 
 
-def _or_none(step: str) -> str:
-    """Return an expression for a step's output `round`, or NO_ROUND if it has none, so that no loop can spin."""
-    return f"({output_of(step, ROUND)}) != '' ? ({output_of(step, ROUND)}) : '{NO_ROUND}'"
+def _deeper(name: str, following: str, when: str) -> None:
+    """Add a step that runs a further batch, from the round `following` on."""
+    arguments = {ROUND: pasted(following), "levels": pasted("asInt(inputs.parameters.levels) - 1")}
+    Step(
+        name=name, template=ROUNDS, arguments=arguments | given("id", "scope"), when=pasted(when), continue_on=TOLERATED
+    )
 
 
 def _unless_skipped(step: str, value: str, otherwise: str) -> str:

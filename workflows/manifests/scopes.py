@@ -27,7 +27,7 @@ from guards.shared.suspension import (
     WAIT,
     WAITING,
 )
-from workflows.manifests.expressions import given, inputs, output_of, outputs, pasted
+from workflows.manifests.expressions import all_of, given, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.rounds import rounds
 from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline
@@ -119,9 +119,13 @@ def _decision_of(*steps: str) -> str:
 
     If none succeeded, the expression gives `roll`, which means that the rollout continues.
     """
+    if not steps:
+        return "'roll'"
+    if len(steps) == 1:
+        return f"steps['{steps[0]}'].status == 'Succeeded' ? ({output_of(steps[0], DECISION)}) : 'roll'"
     return (
-        "".join(f"steps['{name}'].status == 'Succeeded' ? ({output_of(name, DECISION)}) : " for name in steps)
-        + "'roll'"
+        f"let done = find({list(map(str, steps))}, steps[#].status == 'Succeeded');\n"
+        f"done == nil ? 'roll' : (steps[done].outputs?.parameters?.{DECISION} ?? '')"
     )
 
 
@@ -135,7 +139,7 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
     queues = bool(site.max_concurrent_clusters)
     checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
     decision = _decision_of(*(["preflight"] if checks_again else []))
-    rolls = pasted(f"({decision}) == 'roll'")
+    rolls = f"({decision}) == 'roll'" if checks_again else None
     asked = {name: output_of("supervise", name) for name in suspension.OUTPUTS if shared.waiting}
     slot = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
     with Steps(
@@ -151,7 +155,7 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
                 when=None if queues else f"{{{{inputs.parameters.{AGAIN}}}}}",
             )
         with work.parallel():
-            Step(name="supervise", template=supervisor, when=rolls if checks_again else None)
+            Step(name="supervise", template=supervisor, when=rolls and pasted(rolls))
             Step(
                 name=ROUNDS,
                 template=shared.rounds,
@@ -159,7 +163,7 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
                     "id": "{{steps.preflight.id}}" if checks_again else str(supervisor.name),
                     "scope": supervisor.name,
                 },
-                when=pasted(f"inputs.parameters.{ENFORCED} != '0' && ({decision}) == 'roll'"),
+                when=pasted(all_of(f"inputs.parameters.{ENFORCED} != '0'", rolls)),
             )
     return work
 

@@ -222,7 +222,7 @@ spec:
         template: control-plane
       - name: rounds
         template: rounds
-        when: "{{=inputs.parameters.enforced != '0' && ('roll') == 'roll'}}"
+        when: "{{=inputs.parameters.enforced != '0'}}"
         arguments: {parameters: [{name: id, value: control-plane}, {name: scope, value: control-plane}]}
     outputs: {parameters: [{name: decision, valueFrom: {default: "", expression: "'roll'"}}]}
     failFast: false
@@ -269,11 +269,11 @@ spec:
         continueOn: {error: true, failed: true}
     - - name: round-a
         template: round
-        when: "{{=(inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')) not in ['', 'none']}}"
+        when: "{{=(inputs.parameters.round != '' ? inputs.parameters.round : (steps['next'].outputs?.parameters?.['round'] ?? '')) not in ['', 'none']}}"
         arguments:
           parameters:
-          - {name: round, value: "{{=inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')}}"}
-          - {name: position, value: "{{=sprig.splitList(';', inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))[0]}}"}
+          - {name: round, value: "{{=inputs.parameters.round != '' ? inputs.parameters.round : (steps['next'].outputs?.parameters?.['round'] ?? '')}}"}
+          - {name: position, value: "{{=sprig.splitList(';', inputs.parameters.round != '' ? inputs.parameters.round : (steps['next'].outputs?.parameters?.['round'] ?? ''))[0]}}"}
           - {name: id, value: "{{inputs.parameters.id}}"}
           - {name: scope, value: "{{inputs.parameters.scope}}"}
         continueOn: {error: true, failed: true}
@@ -320,11 +320,12 @@ spec:
     - - name: more
         template: rounds
         when: >-
-          {{=(steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))))))) != 'none'
+          {{=steps['round-a'].status != 'Skipped'
+          && all(['round-a', 'round-b', 'round-c', 'round-d', 'round-e'], steps[#].outputs?.parameters?.round != 'none')
           && inputs.parameters.levels != '1'}}
         arguments:
           parameters:
-          - {name: round, value: "{{=steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))))))}}"}
+          - {name: round, value: "{{=steps['round-e'].outputs?.parameters?.['round'] ?? ''}}"}
           - {name: levels, value: "{{=asInt(inputs.parameters.levels) - 1}}"}
           - {name: id, value: "{{inputs.parameters.id}}"}
           - {name: scope, value: "{{inputs.parameters.scope}}"}
@@ -332,11 +333,11 @@ spec:
     - - name: rest
         template: rounds
         when: >-
-          {{=(steps['more'].status != 'Skipped' ? (steps['more'].outputs?.parameters?.['round'] ?? 'none') : (steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')))))))) != 'none'
-          && inputs.parameters.levels != '1'}}
+          {{=steps['more'].status != 'Skipped'
+          && (steps['more'].outputs?.parameters?.['round'] ?? 'none') != 'none'}}
         arguments:
           parameters:
-          - {name: round, value: "{{=steps['more'].status != 'Skipped' ? (steps['more'].outputs?.parameters?.['round'] ?? 'none') : (steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none')))))))}}"}
+          - {name: round, value: "{{=steps['more'].outputs?.parameters?.['round'] ?? 'none'}}"}
           - {name: levels, value: "{{=asInt(inputs.parameters.levels) - 1}}"}
           - {name: id, value: "{{inputs.parameters.id}}"}
           - {name: scope, value: "{{inputs.parameters.scope}}"}
@@ -346,7 +347,9 @@ spec:
       - name: round
         valueFrom:
           default: ""
-          expression: "steps['rest'].status != 'Skipped' ? (steps['rest'].outputs?.parameters?.['round'] ?? 'none') : (steps['more'].status != 'Skipped' ? (steps['more'].outputs?.parameters?.['round'] ?? 'none') : (steps['round-e'].status != 'Skipped' ? (steps['round-e'].outputs?.parameters?.['round'] ?? '') : (steps['round-d'].status != 'Skipped' ? (steps['round-d'].outputs?.parameters?.['round'] ?? '') : (steps['round-c'].status != 'Skipped' ? (steps['round-c'].outputs?.parameters?.['round'] ?? '') : (steps['round-b'].status != 'Skipped' ? (steps['round-b'].outputs?.parameters?.['round'] ?? '') : (steps['round-a'].status != 'Skipped' ? (steps['round-a'].outputs?.parameters?.['round'] ?? '') : (inputs.parameters.round != '' ? inputs.parameters.round : ((steps['next'].outputs?.parameters?.['round'] ?? '') != '' ? (steps['next'].outputs?.parameters?.['round'] ?? '') : 'none'))))))))"
+          expression: |-
+            let ran = findLast(['round-a', 'round-b', 'round-c', 'round-d', 'round-e', 'more', 'rest'], steps[#].status != 'Skipped');
+            ran == nil ? 'none' : (steps[ran].outputs?.parameters?.round ?? (ran in ['more', 'rest'] ? 'none' : ''))
     failFast: false
   # Waits until the supervising step announces a machine, and outputs it as `round`.
   - name: next
@@ -457,7 +460,7 @@ spec:
         template: workers
       - name: rounds
         template: rounds
-        when: "{{=inputs.parameters.enforced != '0' && ('roll') == 'roll'}}"
+        when: "{{=inputs.parameters.enforced != '0'}}"
         arguments: {parameters: [{name: id, value: workers}, {name: scope, value: workers}]}
     outputs: {parameters: [{name: decision, valueFrom: {default: "", expression: "'roll'"}}]}
     failFast: false

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from guards.shared.hooks import Phase
 from tests.support.export import kustomized
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
-from tests.workflows.manifests.reading import names, part
+from tests.workflows.manifests.reading import names, part, texts
 from workflows import Site, export, template
 from workflows.exporter.overlay import ROOT, TEMPLATE_FILE
 from workflows.manifests import hooks
@@ -63,6 +63,18 @@ def everything(tmp_path_factory: pytest.TempPathFactory) -> Any:
 
 def test_example_has_at_most_600_lines(repository: Path) -> None:
     assert (repository / ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 600
+
+
+def test_only_two_expressions_have_more_than_200_characters(everything: Any) -> None:
+    """Both are written on several lines: the output of a batch, and the entrypoint's list of conditions."""
+    too_long = {
+        (each["name"], path[-1])
+        for each in everything["spec"]["templates"]
+        for path, text in texts(each)
+        if len(text) > 200 and (path[-1] in ("when", "expression") or "{{=" in text)
+    }
+    assert too_long == {("rounds", "expression"), ("rollout", "when")}
+    assert len(part(everything, "rounds")["outputs"]["parameters"][0]["valueFrom"]["expression"]) <= 230
 
 
 def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
