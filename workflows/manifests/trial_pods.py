@@ -30,8 +30,10 @@ loader = next(line.split()[-1] for line in open("/proc/self/maps") if "/ld-" in 
 shutil.copy(loader, "{_NOTHING}")
 """
 """Provides a program that runs in any image, also one without a shell: glibc's loader needs no library."""
-_FIND = """\
-import importlib.machinery, importlib.util, sys
+MODULES = "CAPI_ROLLOUT_TRIAL_MODULES"
+"""The variable with the modules to find. They are not in the program, so that the export has only one copy of it."""
+_FIND = f"""\
+import importlib.machinery, importlib.util, os, sys
 
 
 def is_found(module):
@@ -46,7 +48,7 @@ def is_found(module):
     return spec is not None
 
 
-missing = ", ".join(module for module in MODULES if not is_found(module))
+missing = ", ".join(module for module in os.environ["{MODULES}"].split() if not is_found(module))
 if missing:
     text = "its image has no Python module " + missing
     print(text, file=sys.stderr)
@@ -74,8 +76,8 @@ def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifes
     others = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
     if (modules := _modules(trial)) is not None:
         script = {key: value for key, value in trial["script"].items() if key not in _RUNS_CODE}
-        source = f"MODULES = {modules!r}\n{_FIND}"
-        trial["script"] = script | {"command": trial["script"]["command"], "source": source}
+        env = [*script.get("env", []), {"name": MODULES, "value": " ".join(modules)}]
+        trial["script"] = script | {"command": trial["script"]["command"], "env": env, "source": _FIND}
     elif "containerSet" in trial:
         trial["containerSet"].pop("retryStrategy", None)
         others += trial["containerSet"]["containers"]

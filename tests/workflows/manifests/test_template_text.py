@@ -35,6 +35,7 @@ CODE = """
         requests.post("http://tickets", json={"node": node}).raise_for_status()
     box = Container(name="box", image="box:1", args=["{{inputs.parameters.node}}"], inputs=[Parameter(name="node")])
 """
+OTHER = {"name": "other", "python": "mine.py:other"}
 HOOKS = {phase.value: [MINE, NOTIFY, DRAIN] for phase in Phase}
 EVERYTHING: dict[str, Any] = {
     "tryHooks": True,
@@ -102,7 +103,7 @@ def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> N
 
 @pytest.mark.parametrize(
     "further",
-    [NOTIFY | {"name": "other"}, DRAIN, {"name": "other", "python": "mine.py:box"}, MINE | {"name": "other"}],
+    [NOTIFY | {"name": "other"}, DRAIN, {"name": "other", "python": "mine.py:box"}, OTHER],
     ids=["container", "templateRef", "Container", "script"],
 )
 def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_path: Path) -> None:

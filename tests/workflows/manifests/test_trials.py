@@ -93,7 +93,8 @@ def test_trial_finds_imports_without_running_them(body: str, missing: str, tmp_p
     code = f"@script(image='own:1')\ndef hook(dry_run=''):\n    {body}\n"
     trial = by_name(drill_of(site_with(tmp_path, {"afterMachine": [MINE]}, code)))["try-after-machine-mine"]
     source = trial["script"]["source"].replace("/dev/termination-log", "log")
-    done = subprocess.run([sys.executable, "-S", "-c", source], cwd=tmp_path, capture_output=True, text=True)
+    env = {each["name"]: each["value"] for each in trial["script"]["env"]}
+    done = subprocess.run([sys.executable, "-S", "-c", source], cwd=tmp_path, env=env, capture_output=True, text=True)
     assert (done.returncode, done.stderr.strip().partition("module ")[2]) == (bool(missing), missing)
 
 
