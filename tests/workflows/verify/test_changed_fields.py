@@ -42,7 +42,7 @@ def test_suggested_git_diff_command_compares_against_the_same_commit_as_verify(
     """Later commits on the base branch are not changes of this branch, so the diff uses the merge base."""
     (found,) = compared(tmp_path, {"x.yaml": f"{HEAD}  a: 1\n"}, {"x.yaml": f"{HEAD}  a: 2\n"}, since)
     assert found.next == f"{command}{tmp_path}/x.yaml"
-    assert f"differs from {since}," in found.text
+    assert f"differs from {since}:" in found.text
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ MACHINES = "{apiGroup: infrastructure.cluster.x-k8s.io, kind: Metal3MachineTempl
 STRATEGY = "{type: RollingUpdate, rollingUpdate: {maxSurge: 0}}"
 KUBEADM_CONFIG = """\
   kubeadmConfigSpec:
-    clusterConfiguration: {dns: {imageTag: dns-1}, apiServer: {certSANs: [san-1]}}
+    clusterConfiguration: {dns: {imageTag: v1.11.1}, apiServer: {certSANs: [san-1]}}
     initConfiguration: {skipPhases: [init-1]}
     joinConfiguration: {skipPhases: [join-1]}
 """
@@ -93,7 +93,7 @@ AFTER = f"after: '{strftime('%Y-%m-%dT%H:%M:%SZ', gmtime())}'"
         (OLD_KUBEADM, "Template, name: metal}", "Template, name: metal-2}", "machineTemplate.infrastructureRef.name"),
         (KUBEADM, "rollout: {", f"rollout: {{{AFTER}, ", "rollout.after"),
         (KUBEADM, "join-1", "join-2", "kubeadmConfigSpec.joinConfiguration.skipPhases[0]"),
-        (KUBEADM, "dns-1}, apiServer: {certSANs: [san-1", "dns-2}, apiServer: {certSANs: [san-2", "kubeadmConfigSpec.clusterConfiguration.apiServer.certSANs[0]"),
+        (KUBEADM, "v1.11.1}, apiServer: {certSANs: [san-1", "v1.11.3}, apiServer: {certSANs: [san-2", "kubeadmConfigSpec.clusterConfiguration.apiServer.certSANs[0]"),
         (KUBEADM, ", apiServer: {certSANs: [san-1]}", "", "kubeadmConfigSpec.clusterConfiguration.apiServer"),
         (COMMUNITY, "iscsi", "zfs", "controlPlaneConfig.controlplane.imageFactory.extensions[0]"),
     ],
@@ -108,7 +108,7 @@ def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
 
 
 def test_plan_reports_no_machine_replacement_for_a_coredns_change_in_a_kubeadm_control_plane(tmp_path: Path) -> None:
-    found = of_files(compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("dns-1", "dns-2")}))
+    found = of_files(compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("v1.11.1", "v1.11.3")}))
     assert (found.clusters, found.unread) == ((), ())
 
 
