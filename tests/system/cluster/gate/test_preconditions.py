@@ -63,7 +63,7 @@ def test_skipped_minor_version_and_missing_templates_cause_no_machine_removal(ne
 
 def test_a_removed_kubelet_flag_causes_no_machine_removal(new_lab: NewLab) -> None:
     """The flag is in the workers' template, which the run must be allowed to read."""
-    lab = new_lab({CP: 1, WEB: 1}, layout=KUBEADM, settings=SETTINGS)
+    lab = new_lab({CP: 3, WEB: 1}, layout=KUBEADM, settings=SETTINGS)
     flags = [{"name": "pod-infra-container-image", "value": "pause"}]
     reconfigure(lab, WEB, joinConfiguration={"nodeRegistration": {"kubeletExtraArgs": flags}})
     lab.finish(lab.submit("workers"), 3, "removed-flag")
