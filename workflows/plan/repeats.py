@@ -15,7 +15,7 @@ REASONS = 8
 
 
 def reasons(why: Sequence[str]) -> Sequence[str]:
-    """Return the first changed fields. One inserted command changes all that follow it."""
+    """Return the first changed fields, and the number of the others."""
     return why if len(why) <= REASONS else (*why[: REASONS - 1], f"and {len(why) - REASONS + 1} more")
 
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
+from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
 from workflows.verify.edits import kubeadm
 from workflows.verify.edits.schema import instant
 from workflows.verify.edits.stored import KUBEADM_CONFIG, admitted, kubeadm_config, talos_config
@@ -16,8 +17,6 @@ from workflows.verify.edits.values import Path, at, differing, dotted
 from workflows.verify.objects import Object
 
 _TEMPLATE = ("spec", "template", "spec")
-_PAUSED = "cluster.x-k8s.io/paused"
-_REMEDIATE = "cluster.x-k8s.io/remediate-machine"
 RESTART = timedelta(days=1)
 """A `rollout.after` that is this near the present asks for a rollout now, and is taken to be later than any machine."""
 
@@ -111,8 +110,8 @@ def of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
 
 def pause_of(item: Object) -> Path:
     """Return the path of the field that pauses a Cluster or a pool. Empty if it is not paused."""
-    if item.annotation(_PAUSED):
-        return "metadata", "annotations", _PAUSED
+    if item.annotation(PAUSED_ANNOTATION):
+        return "metadata", "annotations", PAUSED_ANNOTATION
     return ("spec", "paused") if at(item.plain, "spec", "paused") is True else ()
 
 
@@ -122,9 +121,9 @@ def _on_delete(pool: Object) -> Path:
 
 
 def _of_remediation(item: Object, old: Object) -> Iterator[Consequence]:
-    path = ("spec", "machineTemplate" if item.adapter else "template", "metadata", "annotations", _REMEDIATE)
+    path = ("spec", "machineTemplate" if item.adapter else "template", "metadata", "annotations", REMEDIATE_MACHINE)
     if item.root.at(*path) and not old.root.at(*path):
-        text = f"{_REMEDIATE} reaches every machine: a MachineHealthCheck then has them all replaced"
+        text = f"{REMEDIATE_MACHINE} reaches every machine: a MachineHealthCheck then has them all replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 

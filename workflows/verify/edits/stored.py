@@ -4,6 +4,7 @@ import json
 from typing import Any
 
 from guards.kube.access import CLUSTER
+from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify.edits import kubeadm
 from workflows.verify.edits.schema import defaulted, schema_of
 from workflows.verify.edits.values import at, entries, put, with_defaults
@@ -23,7 +24,7 @@ _VERSION = {
 _TYPE = {"type": "RollingUpdate"}
 _ROLLOUT = {"rollout": {"strategy": _TYPE | {"rollingUpdate": {"maxSurge": 1}}}}
 _OF_TEMPLATE = ("template", "spec", "rollout")
-_LABELS = {"cluster.x-k8s.io/cluster-name": "any"}
+_LABELS = {CLUSTER_LABEL: "any"}
 _SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
 _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
     ("KubeadmControlPlane", "v1beta2"): _ROLLOUT,
