@@ -19,6 +19,8 @@ _RUNS_CODE = ("command", "args", "source", "lifecycle", "livenessProbe", "readin
 _PATCHES_CODE = re.compile(r"command|args|lifecycle|Probe|\bimage\b|\{\{")
 _ONLY_IN_A_RUN = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
 """Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
+_INPUT = re.compile(r"\{\{ *inputs\.parameters\.([-\w]+) *\}\}|\{\{ *(?:=|inputs)")
+"""Finds the name of a plainly used input, and no name for any other tag that may use inputs."""
 _PYTHON = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
 _INSTALLS = re.compile(r"sys\.path|addsitedir|\bpip\b")
 _CONDITIONAL = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
@@ -86,7 +88,28 @@ def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifes
     if others:
         _do_nothing(site, trial, others)
     trial.get("script", {}).setdefault("source", "# not run")
+    _drop_unused_values(trial)
     return Method.STARTED if modules is None else Method.IMPORTS, trial
+
+
+def _drop_unused_values(trial: Manifest) -> None:
+    """Remove the variables and inputs that only the hook's code would read.
+
+    A variable stays if the pod can refer to it, as in a `subPathExpr`.
+    """
+    main = trial.get("container") or trial.get("script", {})
+    if "env" in main and "$(" not in json.dumps(trial):
+        main["env"] = [each for each in main["env"] if not _is_a_value(each)]
+    used = _INPUT.findall(json.dumps(trial))
+    if all(used) and (declared := trial.get("inputs", {}).get("parameters")):
+        trial["inputs"]["parameters"] = [each for each in declared if each.keys() != {"name"} or each["name"] in used]
+    for owner, key in ((main, "env"), (trial.get("inputs", {}), "parameters"), (trial, "inputs")):
+        if not owner.get(key):
+            owner.pop(key, None)
+
+
+def _is_a_value(variable: Manifest) -> bool:
+    return variable["name"].startswith("ROLLOUT_") and variable.get("value", "").startswith("{{inputs.")
 
 
 def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:

@@ -103,7 +103,7 @@ def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> N
 
 @pytest.mark.parametrize(
     "further",
-    [NOTIFY | {"name": "other"}, DRAIN, {"name": "other", "python": "mine.py:box"}, OTHER],
+    [NOTIFY | {"name": "other", "with": {"a": "b"}}, DRAIN, {"name": "other", "python": "mine.py:box"}, OTHER],
     ids=["container", "templateRef", "Container", "script"],
 )
 def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from guards.kube.access import READ
 from guards.shared.trials import Method, parse_trials
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY
 from tests.support.export.trials import OWN, drill_of, site_with
+from tests.workflows.manifests.reading import names
 from workflows.manifests import rbac
 from workflows.manifests.metadata import DRILLER
 from workflows.template import build
@@ -40,6 +41,20 @@ def test_drill_has_no_code_of_a_hook_that_has_not_opted_in(tmp_path: Path) -> No
     template = drill_of(site_with(tmp_path, {"afterRollout": EVERY}))
     assert methods(template) == METHODS
     assert (OWN in json.dumps(template), "templateRef" in json.dumps(template)) == (False, False)
+
+
+def test_trial_gets_only_the_values_that_its_pod_can_use(tmp_path: Path) -> None:
+    def trial(*env: Any) -> tuple[list[str], list[str]]:
+        hook = NOTIFY | {"container": NOTIFY["container"] | {"env": list(env)}}
+        found = by_name(drill_of(site_with(tmp_path, {"afterMachine": [hook]})))["try-after-machine-notify"]
+        return names(found.get("inputs", {}).get("parameters", [])), names(found["container"].get("env", []))
+
+    secret = {"name": "ROLLOUT_TOKEN", "valueFrom": {"secretKeyRef": {"name": "tickets", "key": "token"}}}
+    assert trial() == ([], [])
+    own = {"name": "NODE", "value": "{{inputs.parameters.node}}"}
+    assert trial(secret, own) == (["node"], ["ROLLOUT_TOKEN", "NODE"])
+    assert "node" in trial({"name": "NODE", "value": "{{=inputs.parameters['node']}}"})[0]
+    assert "ROLLOUT_NODE" in trial({"name": "NODE", "value": "$(ROLLOUT_NODE)"})[1]
 
 
 def test_only_a_drill_calls_a_hook_that_has_opted_in(tmp_path: Path) -> None:
