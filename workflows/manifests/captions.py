@@ -46,19 +46,19 @@ def of_runs(site: Site) -> dict[str, str]:
 
 _OF_A_SCOPE = {
     "{}": "Watches the {} and fails if too many are down. In enforce mode, permits each removal.",
-    "roll-{}": "Replaces the {}. If that has to wait, for example for an approval, it starts again afterwards.",
-    "supervise-{}": "Supervises the {}, and in parallel runs their rounds. After a wait, repeats preflight first.",
+    "roll-{}": "Replaces the {}. After a wait, such as for an approval, it starts again with preflight.",
+    "supervise-{}": "Supervises the {}, and in parallel runs their rounds. Fails if `supervise` does.",
     "queue-{}": "Takes a slot of maxConcurrentClusters, repeats preflight, supervises the {} and runs their rounds.",
 }
 _MACHINES = {"control-plane": "control-plane machines", "workers": "workers"}
 _OF_TEMPLATES = {
-    "rollout": "The entrypoint. After a failed step, `when` skips all but the last one, and `report` fails the run.",
+    "rollout": "The entrypoint. After a failed step, only `not-terminated` and then `report` run. That fails the run.",
     "preflight": "Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.",
     **{name.format(scope): text.format(of) for name, text in _OF_A_SCOPE.items() for scope, of in _MACHINES.items()},
-    "rounds": "One round per machine. Calls itself until `round` is `none`; after a failed round, it is empty.",
-    "next": "Waits until the supervising step announces a machine, and outputs it as `round`.",
-    "round": "Splits `round` into its fields.",
-    "machine": "One machine's replacement, and any hooks around it. The supervising step grants the permit.",
+    "rounds": "One round per machine, in batches of five. `more` and `rest` add batches until `round` is `none`.",
+    "next": "Waits until `supervise` announces a machine. Runs before the first round, and after a failed one.",
+    "round": "Splits `round` into its fields. If it fails, `supervise` decides whether the run fails.",
+    "machine": "One machine's replacement, and any hooks around it. `supervise` grants the permit.",
     "stage": "Waits until afterMachine hooks are due, or else until the next machine is announced. Changes nothing.",
     "before-rollout": "The beforeRollout hooks, once before the first machine. If one fails, no machine is removed.",
     "before-machine": "The beforeMachine hooks. If one fails, the machine stays and the run fails.",
@@ -112,9 +112,11 @@ def legend(manifest: Manifest) -> list[str]:
     lines = [
         "The templates are in the order of a run. Under `steps`, `- -` waits for the steps before it, and a further",
         "`-` runs in parallel. An alias such as *NAME-inputs repeats the `inputs` of NAME, marked with &NAME-inputs.",
+        "Limits of one year (8760h, 31536000), and fields that seem redundant, override the Argo controller's",
+        "workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.",
     ]
     if names & {TRIALS, *(phase.template for phase in Phase)}:
-        lines.append("`call` is base64 of JSON: the hooks or trials to run, and the values of that run. e30= is {}.")
-    if f"{TRY}-talosctl" in names:
-        lines.append("The constant `call` of the step `talosctl` names only its own trial, with empty values.")
+        lines.append("`call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.")
+    if {"preflight", TRIALS} <= names:
+        lines.append("A default of e30= is {}, which fails `trials` if preflight has not named the hooks to try.")
     return lines

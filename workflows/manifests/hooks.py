@@ -29,11 +29,8 @@ ENCODED = "rollout-values"
 The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
 """
 
-CALLS = f"fromJSON(fromBase64(inputs.parameters.{CALL} == '' ? 'e30=' : inputs.parameters.{CALL}))"
-"""Argo expression that decodes the input parameter listing the hooks to run and their values.
-
-An empty input is replaced with `e30=`, the base64 of an empty JSON object.
-"""
+CALLS = f"fromJSON(inputs.parameters.{CALL} == '' ? '{{}}' : fromBase64(inputs.parameters.{CALL}))"
+"""Argo expression that decodes the input parameter listing the hooks to run and their values."""
 _OF_TRIALS = re.compile(rf"{TRY}-|({TRY}|{TRIALS}|{VERDICT})$")
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 

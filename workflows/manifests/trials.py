@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from hera.workflows.parameter import Parameter
 
-from guards.shared.hooks import CALL, Phase, encode_call
+from guards.shared.hooks import CALL, Phase
 from guards.shared.trials import (
     LABEL,
     PREPARED_BY,
@@ -33,7 +33,7 @@ from workflows.site.storage_expansion import StorageHook
 
 LONGEST = 300
 """The seconds that a trial which does not call its hook may take, unless the hook's timeout is shorter."""
-OF_THE_SIDECAR = encode_call({SIDECAR: {}})
+OF_THE_SIDECAR = pasted(f"toBase64(toJson(sprig.dict('{SIDECAR}', sprig.dict())))")
 """The call of the sidecar's trial. It must precede every step that has the sidecar, whose pod would never end."""
 
 
