@@ -11,6 +11,7 @@ from tests.system.cluster.management import ROOT
 
 WITHOUT_RECORDS, WITHOUT_EXPIRY = "de0afab", "2a84f003"
 """The last releases that did not record replacements, and whose permits did not expire."""
+LATEST = "a48d4e8e"
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ import pytest
 from ci.cluster import network, pods
 from ci.image.build import build
 from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.earlier_release import WITHOUT_EXPIRY, Release, extracted
+from tests.system.cluster.earlier_release import LATEST, WITHOUT_EXPIRY, Release, extracted
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.lab import CP, WEB, Lab, NewLab
 from tests.system.cluster.gate.provision import apply_export
@@ -91,10 +91,11 @@ def test_rollout_blocked_by_a_health_check_can_be_completed_after_this_tool_is_u
     assert (lab.available(WEB, 1), lab.seen.replacements) == (3, {})
 
 
+@pytest.mark.parametrize("commit", [WITHOUT_EXPIRY, LATEST])
 def test_run_with_hooks_that_an_earlier_release_started_finishes_after_the_upgrade(
-    new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory, management: Management
+    commit: str, new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory, management: Management
 ) -> None:
-    release = extracted(tmp_path_factory.mktemp("release"), WITHOUT_EXPIRY)
+    release = extracted(tmp_path_factory.mktemp("release"), commit)
     note = {"name": "note", "container": {"image": management.image, "command": ["python", "-c", "print('noted')"]}}
     lab = new_lab({CP: 1, WEB: 2}, settings={"hooks": {"beforeMachine": [note], "afterMachine": [note]}})
     install(lab, release)
