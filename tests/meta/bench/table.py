@@ -7,8 +7,9 @@ import resource
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
 
 ROOT = Path(__file__).parents[3]
@@ -42,6 +43,10 @@ class Sizes(NamedTuple):
     """Seconds for which API requests are measured while the cluster's objects change constantly."""
     manifests: int = 5_000
     """The number of files in the larger tree for the verify benchmark."""
+
+
+def seconds(samples: Sequence[float]) -> str:
+    return f"{median(samples):.1f} s ({min(samples):.1f} to {max(samples):.1f}, n={len(samples)})"
 
 
 def computed(run: Callable[[], object], times: int) -> float:
