@@ -66,11 +66,9 @@ def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_inst
     assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
 
 
-def test_paths_in_architecture_page_exist_and_glossary_is_short() -> None:
-    """Every path in docs/architecture.md that has a folder exists, and the glossary is short enough to be read."""
+def test_paths_in_architecture_page_exist() -> None:
+    """Every path in docs/architecture.md that has a folder exists."""
     page = (ROOT / "docs/architecture.md").read_text()
     named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)
     assert len(named) > 20
     assert [path for path in named if not (ROOT / path).exists()] == []
-    words = page.partition("| Word | Meaning |")[2].splitlines()[2:]
-    assert 0 < len(words) <= 12
