@@ -52,17 +52,17 @@ _OF_A_SCOPE = {
 }
 _MACHINES = {"control-plane": "control-plane machines", "workers": "workers"}
 _OF_TEMPLATES = {
-    "rollout": "The entrypoint. After a failed step, only `not-terminated` and then `report` run. That fails the run.",
+    "rollout": "The entrypoint. After a failed step, only the last step runs, and then `report`, which fails the run.",
     "preflight": "Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.",
     **{name.format(scope): text.format(of) for name, text in _OF_A_SCOPE.items() for scope, of in _MACHINES.items()},
     "rounds": "One round per machine, in batches of five. `more` and `rest` add batches until `round` is `none`.",
-    "next": "Waits until `supervise` announces a machine. Runs before the first round, and after a failed one.",
+    "next": "Waits until `supervise` ends or names a machine in the Lease. Runs first, and after a failed round.",
     "round": "Splits `round` into its fields. If it fails, `supervise` decides whether the run fails.",
     "machine": "One machine's replacement, and any hooks around it. `supervise` grants the permit.",
     "stage": "Waits until afterMachine hooks are due, or else until the next machine is announced. Changes nothing.",
     "before-rollout": "The beforeRollout hooks, once before the first machine. If one fails, no machine is removed.",
     "before-machine": "The beforeMachine hooks. If one fails, the machine stays and the run fails.",
-    "after-machine": "The afterMachine hooks. If one fails, the run fails, and the next run repeats them.",
+    "after-machine": "The afterMachine hooks, once the new Node is Ready. If one fails, the run fails.",
     "after-rollout": "The afterRollout hooks. If one fails, the others still run.",
     "waiting": "The run waits for an approval, a window or a check, and permits nothing meanwhile.",
     "wait": "Watches the cluster during a wait, and decides whether the run continues.",
@@ -102,7 +102,7 @@ def _of_template(name: str, known: dict[str, str]) -> str:
         if name.startswith(start := f"{PREFIX}{phase.template}-"):
             return f"The {phase} hook {name.removeprefix(start)}."
         if name.startswith(start := f"{TRY}-{phase.template}-"):
-            return f"The trial of the {phase} hook {name.removeprefix(start)}."
+            return f"Tries whether the pod of the {phase} hook {name.removeprefix(start)} can start."
     return known[name.rstrip("0123456789").removesuffix("-")]  # numbered templates share one
 
 

@@ -113,7 +113,7 @@ spec:
   podGC: {labelSelector: {matchLabels: {capi-rollout/pod-gc: "true"}}}
   automountServiceAccountToken: true
   templates:
-  # The entrypoint. After a failed step, only `not-terminated` and then `report` run. That fails the run.
+  # The entrypoint. After a failed step, only the last step runs, and then `report`, which fails the run.
   - name: rollout
     steps:
     - - name: preflight
@@ -353,7 +353,7 @@ spec:
             let ran = findLast(['round-a', 'round-b', 'round-c', 'round-d', 'round-e', 'more', 'rest'], steps[#].status != 'Skipped');
             ran == nil ? 'none' : (steps[ran].outputs?.parameters?.round ?? (ran in ['more', 'rest'] ? 'none' : ''))
     failFast: false
-  # Waits until `supervise` announces a machine. Runs before the first round, and after a failed one.
+  # Waits until `supervise` ends or names a machine in the Lease. Runs first, and after a failed round.
   - name: next
     annotations: {workflows.argoproj.io/display-name: next}
     inputs:
