@@ -3,8 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"time"
 
+	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -50,6 +53,20 @@ func (c *call) alarms() (proto.Message, error) {
 		}
 	}
 	return &machineapi.EtcdAlarmListResponse{Messages: []*machineapi.EtcdAlarm{alarms}}, nil
+}
+
+// snapshot streams the file that the machine's annotation names, because the table of members holds no data.
+func (c *call) snapshot() (proto.Message, error) {
+	data, err := os.ReadFile(c.m.fault("snapshot"))
+	if err != nil {
+		return nil, fmt.Errorf("%ssnapshot must name a file: %w", prefix, err)
+	}
+	for chunk := range slices.Chunk(data, 32<<10) {
+		if err := c.send(&common.Data{Bytes: chunk}); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }
 
 func (c *call) forfeitLeadership() (proto.Message, error) {

@@ -22,6 +22,7 @@ var faults = map[string][]string{
 	"node":           {"not-ready", "hung", "broken", "off"},
 	"reboot":         {"ignored", "lost", "refused", "unavailable"},
 	"reboot-seconds": nil,
+	"snapshot":       nil,
 	"stage":          runtime.MachineStageStrings(),
 }
 
@@ -37,7 +38,7 @@ func valid(kind, value string) error {
 	switch {
 	case !known:
 		return fmt.Errorf("%s%s is no fault: expected one of %s", prefix, kind, strings.Join(slices.Sorted(maps.Keys(faults)), ", "))
-	case kind == "hostname" && value != "", kind == "reboot-seconds" && noNumber == nil:
+	case (kind == "hostname" || kind == "snapshot") && value != "", kind == "reboot-seconds" && noNumber == nil:
 		return nil
 	case waits && noDuration == nil && slices.Contains(allowed, word+"=DURATION"), !waits && slices.Contains(allowed, value):
 		return nil

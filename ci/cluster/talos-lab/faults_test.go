@@ -17,7 +17,7 @@ func TestAFaultIsOneOfTheTable(t *testing.T) {
 		}
 	}
 	for _, wrong := range [][2]string{{"node", "hungg"}, {"node", ""}, {"nod", "hung"}, {"apid", "slow=3"}, {"apid", "down=3s"}, {"stage", "asleep"},
-		{"hostname", ""}, {"reboot-seconds", "40s"}, {"apid", "slow=DURATION"}} {
+		{"hostname", ""}, {"snapshot", ""}, {"reboot-seconds", "40s"}, {"apid", "slow=DURATION"}} {
 		if err := valid(wrong[0], wrong[1]); err == nil {
 			t.Errorf("%v passed", wrong)
 		}

@@ -37,6 +37,7 @@ var methods = map[string]method{
 	"/machine.MachineService/EtcdMemberList":        {backup, quorate((*call).memberList)},
 	"/machine.MachineService/EtcdStatus":            {backup, local((*call).etcdStatus)},
 	"/machine.MachineService/EtcdAlarmList":         {backup, local((*call).alarms)},
+	"/machine.MachineService/EtcdSnapshot":          {role.MakeSet(role.Admin, role.Operator, role.EtcdBackup), local((*call).snapshot)},
 	"/machine.MachineService/EtcdForfeitLeadership": {admin, quorate((*call).forfeitLeadership)},
 	"/machine.MachineService/EtcdLeaveCluster":      {admin, quorate((*call).leaveCluster)},
 	"/machine.MachineService/EtcdRemoveMemberByID":  {admin, quorate((*call).removeMember)},
