@@ -153,17 +153,6 @@ _VERSION, _FAILURE_DOMAIN = (*_SPEC, "version"), (*_SPEC, "failureDomain")
 _BOOTSTRAP, _DATA_SECRET = (*_SPEC, "bootstrap", "configRef"), (*_SPEC, "bootstrap", "dataSecretName")
 _INFRASTRUCTURE = (*_SPEC, "infrastructureRef")
 
-ROLLS = (
-    _VERSION,
-    (*_BOOTSTRAP, "kind"),
-    (*_BOOTSTRAP, "name"),
-    _DATA_SECRET,
-    (*_INFRASTRUCTURE, "kind"),
-    (*_INFRASTRUCTURE, "name"),
-    _FAILURE_DOMAIN,
-)
-"""Fields of a MachineDeployment whose change replaces its machines; everything else is updated in place."""
-
 
 def machine_template(item: Object) -> Template:
     return Template(

@@ -8,7 +8,6 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from guards.kube.capi import templates
 from guards.kube.capi.templates import (
     cloned_from,
     machine_template,
@@ -18,6 +17,9 @@ from guards.kube.capi.templates import (
     template_differences,
 )
 from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
+from workflows.verify.edits.effect import Effect, consequences
+from workflows.verify.objects import Object
+from workflows.yamls.reading import documents
 
 BASE = {"generateType": "controlplane"}
 
@@ -148,15 +150,20 @@ def test_fingerprints_contain_no_configuration_values(spec: dict[str, Any]) -> N
 # templates of MachineDeployments and MachineSets
 
 
-def changed(version: str, *path: str, to: Any) -> list[str]:
-    """Return the differences reported after setting the template field at `path`, or removing it if `to` is None."""
-    have, want = deployment(version), deployment(version)
+def edited(version: str, *path: str, to: Any) -> Any:
+    """Return a MachineDeployment with the template field at `path` set, or removed if `to` is None."""
+    want = deployment(version)
     spec = want["spec"]["template"]["spec"]
     for key in path[:-1]:
         spec = spec.setdefault(key, {})
     spec[path[-1]] = to
     if to is None:
         del spec[path[-1]]
+    return want
+
+
+def changed(version: str, *path: str, to: Any) -> list[str]:
+    have, want = deployment(version), edited(version, *path, to=to)
     return list(template_differences(machine_template(have), machine_template(want)))
 
 
@@ -190,8 +197,16 @@ def test_changing_one_field_that_triggers_a_rollout_is_reported_as_exactly_one_d
     assert len(changed(version, *path, to=ROLLS[path])) == 1
 
 
-def test_verify_command_and_running_workflow_agree_on_which_template_fields_trigger_a_rollout() -> None:
-    assert {path[3:] for path in templates.ROLLS} == {path for path, value in ROLLS.items() if value}
+@pytest.mark.parametrize("path", ROLLS | IN_PLACE)
+@BOTH
+def test_verify_command_and_running_workflow_agree_on_which_template_fields_trigger_a_rollout(
+    version: str, path: tuple[str, ...]
+) -> None:
+    value = (ROLLS | IN_PLACE)[path]
+    bodies = edited(version, *path, to=value), deployment(version)
+    new, old = (Object(next(documents(json.dumps(each), "pool.yaml"))) for each in bodies)
+    replaces = any(each.effect is Effect.REPLACES for each in consequences(new, old))
+    assert replaces == bool(changed(version, *path, to=value))
 
 
 @pytest.mark.parametrize("path", IN_PLACE)
