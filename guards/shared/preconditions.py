@@ -31,7 +31,7 @@ PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
     Probe.LOCAL_VOLUMES: ("local-volume",),
     Probe.STORAGE: ("last-copy", "storage-setup"),
 }
-"""The probes whose outcomes hold only the machine that has the data, each with its rules."""
+"""The probes whose outcomes hold a rollout only at the machine that has the data, each with its rules."""
 PER_MACHINE_RULES = tuple(rule for rules in PER_MACHINE.values() for rule in rules)
 
 

@@ -1,4 +1,4 @@
-"""The preconditions `local-volume` and `last-copy`. Unlike the others, they hold only the machine that has the data."""
+"""The preconditions `local-volume` and `last-copy`. Unlike the others, they wait for the turn of the machine."""
 
 from collections.abc import Collection, Iterator
 
