@@ -32,7 +32,7 @@ def _cluster(number: int, spread: bool, width: int, pools: bool) -> dict[str, An
         "infrastructure": dict(METAL),
         "parameters": {"workersTimeout": f"{60 + number}m"},
         "notify": {"receiver": "slack", "secret": f"team-{number}"},
-        "checks": [{"name": "storage", "objects": CEPH | {"name": f"ceph-{number}"}}],
+        "checks": [{"name": "storage", "objects": CEPH | {"namespace": "rook", "name": f"ceph-{number}"}}],
     }
     if not pools:
         return cluster | {"controlPlaneProvider": PROVIDERS[number % 3], "workerOrder": [f"web-{number}", "db"]}
