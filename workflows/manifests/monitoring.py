@@ -37,10 +37,11 @@ It does not count the dry-run requests that test the admission gate. It cannot b
 
 
 def build(site: Site) -> Iterator[Manifest]:
+    unless_queued = _unless_queued(site)
     alerts = (
         *_alerts(),
         *([_needs_attention()] if site.enforced else []),
-        *(_held(site, cluster) for cluster in site.enforced),
+        *(_held(site, cluster, unless_queued) for cluster in site.enforced),
     )
     for name, rules in numbered(OBJECT, packed(((each, each) for each in alerts), ANNOTATION)):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
@@ -115,7 +116,7 @@ def _needs_attention() -> Manifest:
     )
 
 
-def _held(site: Site, cluster: Cluster) -> Manifest:
+def _held(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     """Return the alert that fires when the gate is blocking a rollout and no run is active.
 
     The alert detects repeated rejections by the admission policy: a blocked controller retries at least every 17
@@ -128,7 +129,7 @@ def _held(site: Site, cluster: Cluster) -> Manifest:
         "CapiRolloutHeld",
         f"sum(increase({rejected}[20m])) > 0\n"
         f"and sum(increase({FORBIDDEN}[20m])) > 0\n"
-        f"unless on () time() - {renewed} < 300" + _unless_queued(site),
+        f"unless on () time() - {renewed} < 300{unless_queued}",
         "25m",
         f"A rollout of {namespace}/{name} is held and no run is active",
         submit_command(site.argo.namespace, namespace, name, Scope.ALL),

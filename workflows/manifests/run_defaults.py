@@ -34,19 +34,24 @@ def site_values(site: Site) -> str:
     return as_yaml(known, same_soak) if any(known.values()) else ""
 
 
+def values_of_all(site: Site) -> dict[str, str]:
+    """Return the run parameter values that apply unless a cluster has its own."""
+    differing = {knob.name: default_of(site, knob) or "" for knob in ASKED if differs(site, knob)}
+    of_all = differing | _told(site.notify) | site.windows_of_runs
+    if site.waits:
+        of_all["deadline"] = site.argo.deadline
+    return of_all
+
+
 def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
     """Return the run parameter values of each cluster that has its own, keyed by NAMESPACE/NAME.
 
     The key "" holds the defaults for all clusters.
     """
-    differing = {knob.name: default_of(site, knob) or "" for knob in ASKED if differs(site, knob)}
-    of_all = differing | _told(site.notify) | site.windows_of_runs
-    if site.waits:
-        of_all["deadline"] = site.argo.deadline
     of_each = {
         f"{each.namespace}/{each.name}": site.own_parameters(each) | _told(each.notify) for each in site.clusters
     }
-    return {"": of_all, **{name: own for name, own in of_each.items() if own}}
+    return {"": values_of_all(site), **{name: own for name, own in of_each.items() if own}}
 
 
 def _told(notify: Notification | None) -> dict[str, str]:

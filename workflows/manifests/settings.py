@@ -10,7 +10,7 @@ import json
 from guards.shared.naming import settings_name
 from guards.shared.semaphore import LIMIT, SEMAPHORE
 from workflows.manifests.metadata import PART_OF, Manifest, manifest, metadata
-from workflows.manifests.run_defaults import site_values, values_by_cluster
+from workflows.manifests.run_defaults import site_values, values_by_cluster, values_of_all
 from workflows.manifests.settings_text import as_yaml
 from workflows.manifests.sizes import KIB, size
 from workflows.site import Site
@@ -68,7 +68,7 @@ def of_unlisted(site: Site) -> dict[str, str]:
 
     These are the config file's defaults, but with remediation turned off, because the missing parameters may forbid it.
     """
-    return _inputs(values_by_cluster(site)[""] | {"maxRemediations": "0"})
+    return _inputs(values_of_all(site) | {"maxRemediations": "0"})
 
 
 def _inputs(values: dict[str, str]) -> dict[str, str]:
