@@ -64,19 +64,19 @@ def store_talosconfig(lab: Lab, machine: str) -> None:
 
 
 def test_no_machine_is_removed_until_the_hook_has_saved_a_complete_snapshot(lab: Lab, tmp_path: Path) -> None:
-    (machine,) = lab.machines(CP)
-    (served := tmp_path / "served.db").write_bytes(snapshot())
-    lab.annotate("machines", machine, "lab.talos/snapshot", str(served))
-    store_talosconfig(lab, machine)
-
-    lab.annotate("machines", machine, "lab.talos/apid", "down")
+    """A worker plays the node that is down: such a control-plane node would hold the run before its first hook."""
+    (machine,), (silent,) = lab.machines(CP), lab.machines(WEB)
+    lab.annotate("machines", silent, "lab.talos/apid", "down")
+    store_talosconfig(lab, silent)
     lab.commit(1, WEB)
     failed = lab.submit("workers")
     lab.finish(failed, 3, "hook")
     assert "connection refused" in lab.log(failed)
     assert lab.seen.grants == []
 
-    lab.annotate("machines", machine, "lab.talos/apid", None)
+    (served := tmp_path / "served.db").write_bytes(snapshot())
+    lab.annotate("machines", machine, "lab.talos/snapshot", str(served))
+    store_talosconfig(lab, machine)
     run = lab.submit("workers", "--acknowledge")
     lab.finish(run)
     saved = (tmp_path / f"backup/{lab.namespace}.{CLUSTER}.{run.name}.db").read_bytes()
