@@ -109,7 +109,7 @@ def _drop_unused_values(trial: Manifest) -> None:
 
 
 def _is_a_value(variable: Manifest) -> bool:
-    return variable["name"].startswith("ROLLOUT_") and variable.get("value", "").startswith("{{inputs.")
+    return str(variable["name"]).startswith("ROLLOUT_") and str(variable.get("value")).startswith("{{inputs.")
 
 
 def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
