@@ -102,7 +102,7 @@ def _of_template(name: str, known: dict[str, str]) -> str:
         if name.startswith(start := f"{PREFIX}{phase.template}-"):
             return f"The {phase} hook {name.removeprefix(start)}."
         if name.startswith(start := f"{TRY}-{phase.template}-"):
-            return f"Tries whether the pod of the {phase} hook {name.removeprefix(start)} can start."
+            return f"The trial of the {phase} hook {name.removeprefix(start)}."
     return known[name.rstrip("0123456789").removesuffix("-")]  # numbered templates share one
 
 
