@@ -218,7 +218,7 @@ def test_connection_opened_for_a_reboot_stays_usable_while_other_talos_queries_r
 def test_reboot_over_a_lost_connection_is_reported_as_unknown_outcome(lab: Lab) -> None:
     """The request may have been sent, so a lost connection is not a refusal."""
     machine = lab.machine("cp-1", HOME)
-    with closing(lab.client(QUICK).connect(ITSELF)) as channel:
+    with closing(lab.client().connect(ITSELF)) as channel:
         channel._connection._line.cut()
         with pytest.raises(Unproven, match="whether it reboots is unknown"):
             channel.reboot(RebootMode.POWERCYCLE)

@@ -125,7 +125,7 @@ class Faulty:
 
     def _serve(self, plain: socket.socket) -> None:
         if self.on_connection:
-            with plain:
+            with suppress(OSError), plain:  # a client that has left must not fail whichever test runs next
                 self.on_connection(plain)
             return
         with suppress(OSError), plain, self._secured(plain) as connection, connection.makefile("rb") as stream:

@@ -14,7 +14,8 @@ from guards.kube.api.transport import Limits
 from tests.support.api import canary
 from tests.support.api.faulty import Faulty
 
-QUICK = Limits(connect=0.5, read=0.5, total=0.8, body=200_000, tries=5)
+PATIENT = Limits(connect=20, read=20, total=30, body=200_000, tries=5)
+"""Limits that neither a busy host nor the pauses between all tries reach."""
 HASTY = Limits(connect=0.2, read=0.1, total=0.2, body=200_000, tries=5)
 """Very short limits, only for calls that are expected to fail: a busy host might not answer in time."""
 
@@ -51,8 +52,7 @@ def fake_time() -> FakeTime:
 @pytest.fixture
 def client(server: Faulty, fake_time: FakeTime) -> Iterator[Client]:
     """Yield a client on the fake clock: sleeps are recorded, and only they use up its 30 s deadline."""
-    limits = Limits(QUICK.connect, QUICK.read, 30, QUICK.body, QUICK.tries)
-    made = Client(connection_to(server), limits, fake_time.sleep, fake_time.monotonic)
+    made = Client(connection_to(server), PATIENT, fake_time.sleep, fake_time.monotonic)
     yield made
     made.close()
 

@@ -11,9 +11,9 @@ from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.service_account import Token
 from guards.kube.api.sockets import pools
-from guards.kube.api.transport import Limits, Transport
+from guards.kube.api.transport import Transport
 from guards.kube.errors import Forbidden, Unreachable
-from tests.guards.kube.api.conftest import QUICK, FakeTime, connection_to
+from tests.guards.kube.api.conftest import PATIENT, FakeTime, connection_to
 from tests.support.api import canary
 from tests.support.api.faulty import Faulty, failure, reply
 from tests.support.api.wire import names, page
@@ -24,15 +24,15 @@ def test_client_ignores_proxy_environment_variables_if_its_endpoint_has_no_proxy
 ) -> None:
     for name in ("HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"):
         monkeypatch.setenv(name, "http://127.0.0.1:1")
-    client = Client(connection_to(server), QUICK)
+    client = Client(connection_to(server), PATIENT)
     assert client.served_version(MACHINE) == "v1beta2"
     client.close()
 
 
 def test_request_goes_through_the_proxy_configured_for_the_endpoint(server: Faulty) -> None:
-    transport, url = Transport(Endpoint("http://192.0.2.1", proxy=server.url), QUICK), "http://192.0.2.1/version"
+    transport, url = Transport(Endpoint("http://192.0.2.1", proxy=server.url), PATIENT), "http://192.0.2.1/version"
     server.script = [reply(200, {})]
-    assert transport.send("GET", url, {}, seconds=QUICK.total).status == 200
+    assert transport.send("GET", url, {}, seconds=PATIENT.total).status == 200
     assert server.seen[0].path == url
     transport.close()
 
@@ -56,11 +56,11 @@ def test_api_call_times_out_if_getting_the_credentials_takes_too_long(server: Fa
     """A credential plugin may wait for an interactive login."""
 
     def slow() -> str:
-        fake_time.sleep(QUICK.total)
+        fake_time.sleep(PATIENT.total)
         return f"Bearer {canary.TOKEN}"
 
     connection = Connection("test", "default", lambda: Endpoint(server.url, slow))
-    client = Client(connection, QUICK, fake_time.sleep, fake_time.monotonic)
+    client = Client(connection, PATIENT, fake_time.sleep, fake_time.monotonic)
     with pytest.raises(Unreachable, match="no answer within"):
         client.served_version(MACHINE)
     assert server.connections == []
@@ -74,7 +74,7 @@ def test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401(
     file, sent = tmp_path / "token", lambda: server.seen[-1].headers["authorization"]
     file.write_text(f"{canary.TOKEN}-1")
     connection = Connection("test", "default", lambda: Endpoint(server.url, Token(file, fake_time.monotonic)))
-    client = Client(connection, QUICK, fake_time.sleep, fake_time.monotonic)
+    client = Client(connection, PATIENT, fake_time.sleep, fake_time.monotonic)
     server.script = [reply(200, page())]
     for number, passed, expected in ((1, 0, 1), (2, 59, 1), (2, 1, 2)):
         file.write_text(f"{canary.TOKEN}-{number}")
@@ -97,7 +97,7 @@ def test_token_echoed_in_error_page_is_redacted(client: Client, server: Faulty) 
 
 def test_threads_do_not_share_a_connection(server: Faulty) -> None:
     """A Lease renewal must not be blocked by a hanging read."""
-    client = Client(connection_to(server), Limits(0.5, 20, 20))
+    client = Client(connection_to(server), PATIENT)
     client.served_version(MACHINE)
     server.script = [server.hold, reply(200, page("a"))]
     broken: list[str] = []
@@ -120,7 +120,7 @@ def test_threads_do_not_share_a_connection(server: Faulty) -> None:
 
 def test_setting_stop_event_blocks_further_requests(server: Faulty) -> None:
     stop = threading.Event()
-    client = Client(connection_to(server), QUICK, stop=stop)
+    client = Client(connection_to(server), PATIENT, stop=stop)
     server.script = [reply(200, page("a"))]
     names(client)
     stop.set()

@@ -16,7 +16,7 @@ from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import NotConfigured
-from tests.guards.kube.api.conftest import QUICK
+from tests.guards.kube.api.conftest import PATIENT
 from tests.guards.kube.api.test_service_account import POD, service_account
 from tests.support.api.canary import plant
 from tests.support.api.faulty import Faulty, failure
@@ -138,7 +138,7 @@ def test_kubeconfig_without_kubernetes_package_fails_with_install_hint(
 def test_kubeconfig_token_is_sent_in_authorization_header(tmp_path: Path, server: Faulty) -> None:
     """One release of the official Kubernetes Python client omitted the Authorization header."""
     file = kubeconfig(tmp_path / "c", "a", "a", server.url)
-    client = Client(connect(str(file), None, {}, NOWHERE), QUICK)
+    client = Client(connect(str(file), None, {}, NOWHERE), PATIENT)
     server.script = [failure(404, "no")]
     with pytest.raises(Exception, match="HTTP 404"):
         client.list(MACHINE, "default", "", lambda item: item)

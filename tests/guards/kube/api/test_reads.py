@@ -2,7 +2,8 @@
 
 import socket
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,7 +12,7 @@ from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
 from guards.kube.api.transport import Limits
 from guards.kube.errors import Unreachable
-from tests.guards.kube.api.conftest import QUICK, FakeTime, connection_to
+from tests.guards.kube.api.conftest import PATIENT, FakeTime, connection_to
 from tests.support.api.faulty import Faulty, Reply, failure, reply, reset
 from tests.support.api.wire import names, page, truncated
 
@@ -34,7 +35,7 @@ def test_error_after_the_last_retry_quotes_the_server_message_without_control_ch
     server.script = [failure(503, "the storage is \x1b[31mdown")]
     with pytest.raises(Unreachable, match=r"HTTP 503: the storage is  \[31mdown"):
         names(client)
-    assert len(server.seen) == QUICK.tries
+    assert len(server.seen) == PATIENT.tries
 
 
 # Retry-After
@@ -103,7 +104,6 @@ def garbage(connection: socket.socket) -> None:
 BREAKS: dict[str, Callable[[Faulty], Reply]] = {
     "reset": lambda _: reset,
     "truncated": lambda _: truncated,
-    "silent": lambda server: server.hold,
     "closed": lambda _: lambda _: None,
     "no HTTP": lambda _: garbage,
     "too many headers": lambda server: server.endlessly(b"X-A: b\r\n", first=b"HTTP/1.1 200 OK\r\n"),
@@ -120,13 +120,22 @@ def test_a_broken_connection_is_tried_again(client: Client, server: Faulty, faul
     assert len(server.seen) == 2
 
 
+@pytest.mark.thorough
+def test_a_read_that_gets_no_answer_is_tried_again(server: Faulty, fake_time: FakeTime) -> None:
+    server.script = [server.hold, reply(200, page("a"))]
+    limits = replace(PATIENT, read=1)
+    with closing(Client(connection_to(server), limits, fake_time.sleep, fake_time.monotonic)) as client:
+        assert names(client) == ["a"]
+    assert server.hung_up.wait(20)
+
+
 def test_refused_connection_is_retried_then_raises_unreachable(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:
     server.close()
     with pytest.raises(Unreachable, match=r"discover cluster.x-k8s.io: http://127.*refused"):
         client.served_version(MACHINE)
-    assert len(fake_time.slept) == QUICK.tries - 1
+    assert len(fake_time.slept) == PATIENT.tries - 1
 
 
 @pytest.mark.thorough
@@ -156,7 +165,7 @@ def test_dns_failure_is_retried_then_raises_unreachable(
     monkeypatch.setattr(socket, "getaddrinfo", unknown)
     with pytest.raises(Unreachable, match="Temporary failure in name resolution"):
         client.served_version(MACHINE)
-    assert len(fake_time.slept) == QUICK.tries - 1
+    assert len(fake_time.slept) == PATIENT.tries - 1
 
 
 def test_read_deadline_covers_all_attempts(client: Client, server: Faulty, fake_time: FakeTime) -> None:

@@ -1,6 +1,7 @@
 """TLS verification: the server's certificate must be from the cluster's CA, match its address and be valid now."""
 
 import ipaddress
+import socket
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
@@ -17,7 +18,7 @@ from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Limits, Transport
 from guards.kube.errors import Unreachable
-from tests.guards.kube.api.conftest import HASTY, QUICK, FakeTime
+from tests.guards.kube.api.conftest import HASTY, PATIENT, FakeTime
 from tests.guards.kube.api.test_connect import kubeconfig
 from tests.guards.kube.api.test_service_account import service_account
 from tests.guards.kube.api.test_writes import WRITES, Write
@@ -64,7 +65,7 @@ def test_valid_server_certificate_from_cluster_ca_is_accepted(authority: Authori
     """Check that a valid certificate is accepted, as the positive control for the tests of invalid certificates."""
     with (
         serving(context(authority.machine(HERE))) as server,
-        client_of(server, ca_file(tmp_path, authority), QUICK) as client,
+        client_of(server, ca_file(tmp_path, authority), PATIENT) as client,
     ):
         assert names(client) == ["a"]
         assert server.seen[0].headers["authorization"] == f"Bearer {canary.TOKEN}"
@@ -75,16 +76,15 @@ def test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate(
     authority: Authority, tmp_path: Path, fake_time: FakeTime, case: str
 ) -> None:
     made, sentence = WRONG[case]
-    limits = Limits(QUICK.connect, QUICK.read, 30, QUICK.body, QUICK.tries)
     with (
         serving(context(made(authority))) as server,
-        client_of(server, ca_file(tmp_path, authority), limits, fake_time) as client,
+        client_of(server, ca_file(tmp_path, authority), PATIENT, fake_time) as client,
     ):
         with pytest.raises(
             Unreachable, match=rf"list machines.*https://{HERE}:\d+: its certificate: .*({sentence}).*, expected"
         ):
             names(client)
-        assert (len(server.seen), len(fake_time.slept)) == (0, QUICK.tries - 1)
+        assert (len(server.seen), len(fake_time.slept)) == (0, PATIENT.tries - 1)
 
 
 @pytest.mark.parametrize("write", WRITES, ids=str)
@@ -94,22 +94,29 @@ def test_no_write_is_sent_to_server_with_invalid_certificate(
 ) -> None:
     with (
         serving(context(WRONG[case][0](authority))) as server,
-        client_of(server, ca_file(tmp_path, authority), QUICK) as client,
+        client_of(server, ca_file(tmp_path, authority), PATIENT) as client,
     ):
         with pytest.raises(Unreachable, match=f"({WRONG[case][1]})"):
             write.send(client)
         assert (len(server.seen), len(server.connections)) == (0, 1)
 
 
+def answer_in_plain_text(connection: socket.socket) -> None:
+    """Read the client's hello first: closing a connection with unread data would reset it."""
+    connection.recv(65536)
+    connection.sendall(reply(200, page("a")))
+
+
 def test_plain_http_server_fails_tls_handshake(authority: Authority, tmp_path: Path, fake_time: FakeTime) -> None:
     """A plain HTTP server receives only the TLS handshake, never the request."""
     with (
         serving(None) as server,
-        client_of(server, ca_file(tmp_path, authority), QUICK, fake_time) as client,
+        client_of(server, ca_file(tmp_path, authority), PATIENT, fake_time) as client,
     ):
-        server.on_connection = lambda connection: connection.sendall(reply(200, page("a")))
+        server.on_connection = answer_in_plain_text
         with pytest.raises(Unreachable, match="SSLError: WRONG_VERSION_NUMBER"):
             names(client)
+        assert len(fake_time.slept) == PATIENT.tries - 1
 
 
 def drip_a_hello(server: Faulty) -> None:
