@@ -168,6 +168,8 @@ class LeaseState:
     progress: RunState | None = None
     paces: Mapping[str, Pace] = field(default_factory=dict)
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
+    last_copies: frozenset[str] = frozenset()
+    """`RunState.last_copies` of the last run. It is also stored outside `progress`, which an operator may discard."""
 
 
 def with_history(memory: RunState, ledger: LeaseState) -> RunState:
@@ -186,9 +188,8 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     times = {**paces, **measured, **memory.replacement_times}
     if ledger.progress and memory.looked_at is None:
         memory = replace(memory, clock=ledger.progress.clock, downtimes=ledger.progress.downtimes)
-    if ledger.progress:
-        memory = replace(memory, last_copies=memory.last_copies | ledger.progress.last_copies)
-    return replace(memory, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed)
+    copies = memory.last_copies.union(ledger.last_copies, ledger.progress.last_copies if ledger.progress else ())
+    return replace(memory, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed, last_copies=copies)
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:

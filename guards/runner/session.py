@@ -67,6 +67,14 @@ class LeaseSession:
         acts = [str(act) for act in self.fence.ledger.acts if act.run == self.parameters.workflow_uid]
         return f"this run did: {', '.join(acts)}" if acts else ""
 
+    def inherit(self, stored: LeaseState) -> None:
+        """Remember what the step has already read from the Lease. This must be called before `begin`.
+
+        If `begin` cannot read the Lease, the run would otherwise start without the history of earlier runs, and
+        overwrite that history once it acquires the Lease.
+        """
+        self.fence.found = stored
+
     def take_up(self) -> None:
         """Reacquire the Lease for a run that is already in progress. This must be called before `begin`.
 
@@ -86,7 +94,7 @@ class LeaseSession:
         if not self.fence.held or ledger.progress is None or not under_way:
             return with_history(RunState(started_at=first.taken_at), ledger if self.fence.held else self.fence.found)
         if self.fence.renewed_at is None:
-            return RunState(started_at=first.taken_at, forgetful=True)
+            return RunState(started_at=first.taken_at, forgetful=True, last_copies=ledger.last_copies)
         memory = resumed(ledger.progress, self.fence.renewed_at, first.taken_at)
         if memory.forgetful:
             self._say(
@@ -162,6 +170,7 @@ class LeaseSession:
             progress=lasting_part(poll.memory),
             outcome=self._outcome(poll, None),
             paces=learnt(self.fence.ledger.paces, poll),
+            last_copies=poll.memory.last_copies,
         )
 
     def _count_absent(self, snapshot: Snapshot) -> None:

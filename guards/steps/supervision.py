@@ -60,6 +60,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     under_way, receiver = is_under_way(ledger, parameters.workflow_uid), environment.receiver
     scope = Scope(ledger.progress_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
+    session.inherit(ledger)
     if under_way:
         poller.reachable(session.take_up)
     notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
@@ -88,6 +89,7 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
     if not in_workflow:
         return supervise(poller, first, NoLease(scope))
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
+    session.inherit(ledger)
     if not leased:
         session.fence.lost = "the Cluster has no Lease"  # the session then never tries to acquire one
     if is_under_way(ledger, parameters.workflow_uid):

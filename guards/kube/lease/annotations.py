@@ -21,8 +21,8 @@ from guards.kube.fields import annotation, describe
 from guards.kube.ports import Object
 
 PREFIX = "capi-rollout/"
-BUDGET, INTENT, OUTCOME, PROGRESS, PACE = (
-    PREFIX + name for name in ("budget", "intent", "outcome", "progress", "pace")
+BUDGET, INTENT, OUTCOME, PROGRESS, PACE, LAST_COPIES = (
+    PREFIX + name for name in ("budget", "intent", "outcome", "progress", "pace", "last-copies")
 )
 
 LIMIT = 64 * 1024
@@ -108,6 +108,7 @@ def _annotations(ledger: LeaseState) -> dict[str, str | None]:
         INTENT: _dump(tuple[RemediationRecord, ...], intent) if intent else None,
         OUTCOME: _dump(LastRun, ledger.outcome) if ledger.outcome else None,
         PROGRESS: progress,
+        LAST_COPIES: _dump(list[str], sorted(ledger.last_copies)) if ledger.last_copies else None,
     }
 
 
@@ -133,6 +134,7 @@ def lease_state_of(lease: Object) -> LeaseState:
         progress_step=_text(lease, progress, "step"),
         progress=_memory(lease, progress.get("memory")) if progress else None,
         paces=_paces(lease),
+        last_copies=frozenset(_load(lease, LAST_COPIES, list[str]) or ()),
     )
 
 
@@ -220,5 +222,6 @@ def _malformed(lease: Object, key: str, problem: str) -> Malformed:
     elif key == OUTCOME:
         mend = f"it holds the last run's outcome: restore it ({lease_of} shows the writers)"
     else:
-        mend = f"it holds the remediation history and must be kept: restore it ({lease_of} shows the writers)"
+        what = "the UIDs of the machines that may have a last copy" if key == LAST_COPIES else "the remediation history"
+        mend = f"it holds {what} and must be kept: restore it ({lease_of} shows the writers)"
     return Malformed(f"{describe(lease)}: annotation {key} cannot be read ({problem}); {mend}")

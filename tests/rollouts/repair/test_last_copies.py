@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.runner.session import LeaseSession
 from guards.simulator import faults
 from tests.rollouts.repair.outage import Outage
 from tests.support.rollouts.kubelets import lease
@@ -23,6 +24,35 @@ def test_no_later_run_removes_the_machine_that_was_not_named(flags):
     world = one_of_two_is_replaced()
     world.run(*flags).refused("repair")
     assert world.removed == ["a-1"]
+
+
+def test_it_stays_if_a_later_run_cannot_reach_the_lease_as_it_begins(monkeypatch):
+    world, begin = one_of_two_is_replaced(), LeaseSession.begin
+
+    def begin_during_an_outage(session, first):
+        faults.cut_management(world.cluster, 1)
+        memory = begin(session, first)
+        world.cluster.advance(2)
+        return memory
+
+    monkeypatch.setattr(LeaseSession, "begin", begin_during_an_outage)
+    world.git.commit("cp")  # the control plane goes first, so preflight lets the run start
+    world.run().refused("repair")
+    assert "a-2" not in world.permitted
+
+
+@pytest.mark.parametrize("runs_since", [0, 1])
+def test_it_stays_after_the_annotations_are_removed_that_messages_call_safe_to_remove(runs_since):
+    world = one_of_two_is_replaced()
+    for _ in range(runs_since):
+        world.git.commit("cp")
+        world.run().refused("repair")
+    stored = world.cluster.find("Lease", "capi-rollout-homelab")
+    del stored.annotations["capi-rollout/progress"]
+    stored.annotations.pop("capi-rollout/pace", None)
+    world.cluster.touch(stored)
+    world.run("--acknowledge").refused("repair")
+    assert "a-2" not in world.permitted
 
 
 def test_explain_labels_every_run_that_would_remove_it_as_a_loss_of_data():

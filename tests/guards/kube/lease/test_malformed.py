@@ -208,3 +208,9 @@ def test_run_is_refused_if_a_lease_annotation_is_malformed_and_does_not_overwrit
     command(ending.sentence)
     assert run_step("preflight", again.world(), again.settings()).exit is Exit.REFUSED
     assert record.annotations[f"capi-rollout/{name}"] == json.dumps(content)
+
+
+@pytest.mark.parametrize("text", ["uid-w-1", '"uid-w-1"', "[1]", "{}"])
+def test_unreadable_record_of_last_copies_is_never_taken_for_empty_or_offered_for_removal(text: str) -> None:
+    with pytest.raises(Malformed, match=r"capi-rollout/last-copies cannot be read.* last copy and must be kept"):
+        lease_state_of(lease(**{"last-copies": text}))
