@@ -13,10 +13,10 @@ from workflows.site import Site
 from workflows.yamls.hints import did_you_mean
 
 _UNBOUND = {
-    policy_name(""): "A cluster leaves enforce mode. Once its binding is deleted, all its held pools roll out at once.",
-    protection.policy_name(""): "The pools of a cluster are no longer protected.",
-    deletion.name(""): "A Cluster is no longer protected from deletion.",
-    namespaces.name(""): "A Namespace is no longer protected from deletion.",
+    policy_name(""): "Enforce mode ends for {}. Once the binding is deleted, all held pools roll out at once.",
+    protection.policy_name(""): "The pools of {} are no longer protected.",
+    deletion.name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
+    namespaces.name(""): "Namespace {} is no longer protected from deletion.",
 }
 """The warning to print when an export removes an admission policy binding, keyed by the prefix of
 the binding's name.
@@ -38,7 +38,9 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
         for prefix, effect in _UNBOUND.items() if change.path.name == POLICY_FILE else ():
             if removed := _bindings(prefix, change.old) - _bindings(prefix, change.new):
                 delete = f"kubectl delete validatingadmissionpolicybinding {' '.join(sorted(removed))}"
-                yield f"{effect} Unless your GitOps tool prunes: {delete}"
+                names = ", ".join(each.removeprefix(prefix).replace(".", "/", 1) for each in sorted(removed))
+                undo = "If you did not intend that, correct the config file and export again."
+                yield f"{effect.format(names)} {undo} Unless your GitOps tool prunes: {delete}"
     yield from _unknown_workers(site)
     yield from _misspelt_exemptions(site)
 

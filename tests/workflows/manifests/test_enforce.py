@@ -124,6 +124,7 @@ def test_export_prints_the_kubectl_command_to_run_when_enforce_mode_is_turned_on
     assert export(site, tmp_path).notes == ()
 
     (disabled,) = export(watch_site, tmp_path).notes
+    assert disabled.startswith("Enforce mode ends for default/homelab."), "a misspelt name has the same effect"
     assert disabled.endswith("kubectl delete validatingadmissionpolicybinding capi-rollout-gate.default.homelab")
     assert list(tmp_path.rglob("gate-*")) == []
 
