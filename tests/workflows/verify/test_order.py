@@ -50,6 +50,13 @@ def test_missing_sync_wave_defaults_to_0(tmp_path: Path) -> None:
     assert ruled(tmp_path, {"x.yaml": text.replace('sync-wave: "0"', 'sync-wave: "1"')}, order) == []
 
 
+def test_waves_that_are_suggested_for_manifests_without_any_are_in_order(tmp_path: Path) -> None:
+    found = ruled(tmp_path, {"x.yaml": CLUSTER.replace("sync-wave", "other")}, order)
+    advice = {each.object.split()[0]: re.findall(r'"-?\d+"(?= or lower)', each.text)[0] for each in found}
+    followed = waves(advice["TalosConfigTemplate"], advice["MachineDeployment"], '"0"')
+    assert ruled(tmp_path, {"x.yaml": followed}, order) == []
+
+
 def test_sync_wave_of_unrelated_object_is_not_validated(tmp_path: Path) -> None:
     other = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x, annotations: {argocd.argoproj.io/sync-wave: 5}}\n"
     assert ruled(tmp_path, {"x.yaml": other}, order) == []

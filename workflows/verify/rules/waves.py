@@ -48,7 +48,8 @@ def _wave_order(first: Object, then: Object) -> Iterator[Finding]:
         return
     if first.annotation(SYNC_WAVE) is None:
         text = f"has no sync wave, which means 0, must be earlier than {late}, the wave of {then}: {_why(then)}"
-        text += f'; for Argo CD, add the annotation {SYNC_WAVE}: "{late - 1}" or lower'
+        moves_too = not then.adapter and then.annotation(SYNC_WAVE) is None  # it must precede the control plane
+        text += f'; for Argo CD, add the annotation {SYNC_WAVE}: "{late - (2 if moves_too else 1)}" or lower'
         yield finding("waves", first, first.place("metadata", "annotations"), text)
     else:
         text = f"sync wave is {late}, must be later than {early}, the wave of {first}: {_why(then)}"
