@@ -1,5 +1,7 @@
 """What the WorkflowTemplates say about themselves to a person."""
 
+import json
+
 from guards.shared.hooks import PREFIX, Phase
 from guards.shared.stages import ROUNDS
 from guards.shared.trials import TRIALS, TRY
@@ -90,6 +92,14 @@ _IN_WATCH_MODE = _OF_TEMPLATES | {
     "report": "The exit handler, also after a failure or `argo stop`. Notifies, and sets the result.",
 }
 
+_ODDITIES = {
+    "e30=": "A default of e30= is {}, which fails `trials` if preflight has not named the hooks to try.",
+    "parameter-is-required": "The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.",
+    "/proc/self/maps": "`nothing` is a copy of glibc's loader. A trial runs it instead of the hook's own command.",
+    '"patch", "/talosctl"': "`machineconfig patch` has no patch, so it copies talosctl out of an image without cp.",
+}
+"""The line of the legend for each text that would puzzle a reviewer."""
+
 
 def of_templates(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
@@ -117,6 +127,5 @@ def legend(manifest: Manifest) -> list[str]:
     ]
     if names & {TRIALS, *(phase.template for phase in Phase)}:
         lines.append("`call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.")
-    if {"preflight", TRIALS} <= names:
-        lines.append("A default of e30= is {}, which fails `trials` if preflight has not named the hooks to try.")
-    return lines
+    text = json.dumps(manifest)
+    return lines + [line for oddity, line in _ODDITIES.items() if oddity in text]

@@ -4,6 +4,7 @@
 # Limits of one year (8760h, 31536000), and fields that seem redundant, override the Argo controller's
 # workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.
 # `call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.
+# The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.
 apiVersion: argoproj.io/v1alpha1
 kind: WorkflowTemplate
 metadata:

@@ -3,6 +3,7 @@
 # `-` runs in parallel. An alias such as *NAME-inputs repeats the `inputs` of NAME, marked with &NAME-inputs.
 # Limits of one year (8760h, 31536000), and fields that seem redundant, override the Argo controller's
 # workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.
+# The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.
 apiVersion: argoproj.io/v1alpha1
 kind: WorkflowTemplate
 metadata:

@@ -21,6 +21,7 @@ from tests.workflows.manifests.reading import names, part, texts
 from workflows import Site, export, template
 from workflows.exporter.overlay import ROOT, TEMPLATE_FILE
 from workflows.manifests import hooks
+from workflows.manifests.captions import legend
 from workflows.manifests.template_text import as_text
 from workflows.yamls import plain
 from workflows.yamls.reading import documents
@@ -93,6 +94,13 @@ def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
 def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
     commented = dict(re.findall(r"^  # (.+)\n  - name: (.+)$", as_text(everything), re.MULTILINE))
     assert list(commented.values()) == names(everything["spec"]["templates"])
+
+
+def test_legend_explains_an_oddity_only_if_the_template_has_it(everything: Any, tmp_path: Path) -> None:
+    oddities = ("e30=", "parameter-is-required", "`nothing`", "machineconfig patch")
+    full, small = ("\n".join(legend(each)) for each in (everything, built(tmp_path)))
+    assert [each for each in oddities if each not in full] == []
+    assert [each for each in oddities if each in small] == ["parameter-is-required"]
 
 
 def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> None:
