@@ -9,6 +9,7 @@ import yaml
 from pydantic.alias_generators import to_camel
 
 from workflows import export
+from workflows.init import text
 from workflows.site.enforce_only import KEYS
 
 ROOT = Path(__file__).parents[3]
@@ -43,8 +44,9 @@ def test_snapshot_claim_is_bound_to_a_volume_outside_the_cluster() -> None:
     assert f'claim_name="{claim["metadata"]["name"]}"' in HOOK
 
 
-def test_tutorials_config_keeps_the_hold_on_local_volumes_that_init_enables() -> None:
-    assert yaml.safe_load(CONFIG)["preconditions"]["localVolumes"] is True
+def test_tutorials_config_keeps_every_safeguard_that_init_enables() -> None:
+    enabled = set(re.findall(r"(\w+): true", text.FILE + text.HOSTS))
+    assert {"localVolumes", "images"} <= enabled <= set(re.findall(r"(\w+): true", CONFIG))
 
 
 @pytest.mark.parametrize(
