@@ -67,6 +67,7 @@ def test_run_is_refused_if_the_window_is_shorter_than_the_slowest_replacement_of
     run = cluster.run(windows="02:00 20m", scope="workers", **TIMEOUTS)
     run.refused("no-window")
     assert "capi-rollout/progress-" in run.sentence
+    assert "clock step" in run.sentence, "that annotation records clock steps too"
     assert cluster.removed == removed
 
 
