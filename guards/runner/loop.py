@@ -158,7 +158,7 @@ def supervise(
     if isinstance(session, LeaseSession) and session.parameters.enforce:
         gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
     while True:
-        poll = advance(memory, snapshot, poller.observer.parameters)
+        poll = advance(session.caught_up(memory), snapshot, poller.observer.parameters)
         if poll.memory.progress != memory.progress:
             poller.observer.pace.forgive()
         if gatekeeper is not None:

@@ -56,6 +56,8 @@ class LeaseSession:
         self._absent: Mapping[str, Streak] = {}
         self._looked_at: datetime | None = None
         self._last_line = ""
+        self._unseen: frozenset[str] = frozenset()
+        """The last copies that the Lease listed when it was acquired, until `caught_up` adds them to the run state."""
 
     @property
     def why_not(self) -> str | None:
@@ -80,12 +82,16 @@ class LeaseSession:
 
         API errors propagate, because a step that continued without the Lease would overwrite the state stored in it.
         """
-        if reason := self.fence.acquire(first_pod=False):
-            self._say(f"{reason}; remediation is suspended until it is acquired")
+        self._acquired_unless(self.fence.acquire(first_pod=False))
 
     def begin(self, first: Snapshot) -> RunState:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
         return replace(self._stored_or_new(first), workflow=self.workflow)
+
+    def caught_up(self, memory: RunState) -> RunState:
+        """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
+        found, self._unseen = self._unseen, frozenset()
+        return replace(memory, last_copies=memory.last_copies | found) if found else memory
 
     def _stored_or_new(self, first: Snapshot) -> RunState:
         self._acquire()
@@ -94,7 +100,7 @@ class LeaseSession:
         if not self.fence.held or ledger.progress is None or not under_way:
             return with_history(RunState(started_at=first.taken_at), ledger if self.fence.held else self.fence.found)
         if self.fence.renewed_at is None:
-            return RunState(started_at=first.taken_at, forgetful=True, last_copies=ledger.last_copies)
+            return RunState(started_at=first.taken_at, forgetful=True)
         memory = resumed(ledger.progress, self.fence.renewed_at, first.taken_at)
         if memory.forgetful:
             self._say(
@@ -170,7 +176,7 @@ class LeaseSession:
             progress=lasting_part(poll.memory),
             outcome=self._outcome(poll, None),
             paces=learnt(self.fence.ledger.paces, poll),
-            last_copies=poll.memory.last_copies,
+            last_copies=poll.memory.last_copies | self._unseen,
         )
 
     def _count_absent(self, snapshot: Snapshot) -> None:
@@ -205,8 +211,13 @@ class LeaseSession:
             reason = self.fence.acquire(first_pod=self._first_pod())
         except KubeError as error:
             reason = str(error)
+        self._acquired_unless(reason)
+
+    def _acquired_unless(self, reason: str | None) -> None:
         if reason:
             self._say(f"{reason}; remediation is suspended until it is acquired")
+        else:
+            self._unseen = self.fence.ledger.last_copies
 
     def _first_pod(self) -> bool:
         name, namespace = self.parameters.workflow_name, self.parameters.workflow_namespace
@@ -229,6 +240,9 @@ class NoLease:
 
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
+
+    def caught_up(self, memory: RunState) -> RunState:
+        return memory
 
     def renew_and_store(self, poll: Poll) -> None:
         """Do nothing. A step that runs outside a Workflow has no Lease to renew or to store its state in."""

@@ -6,7 +6,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.hooks import is_due, round_of, subject_of
 from guards.core.gate.conditions.records import open_replacements, pool_of
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.damage import down_with_data
+from guards.core.gate.machines.damage import down_with_data, recorded_last_copies
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
@@ -70,7 +70,7 @@ def only_closing(poll: Poll, record: Replacement) -> Remedy:
     """Return how to close a record. It may be the only evidence that a machine which is down has missed a wipe."""
     text, command = commands.how_to_close(record), commands.close(poll, record.name)
     down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))
-    if unnamed := [m for m in down if m.uid not in poll.memory.last_copies]:
+    if unnamed := [m for m in down if m not in recorded_last_copies(poll)]:
         text += f", and lets a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
     return Remedy(text, command, Risk.SAFEGUARDS)

@@ -222,6 +222,8 @@ def _malformed(lease: Object, key: str, problem: str) -> Malformed:
     elif key == OUTCOME:
         mend = f"it holds the last run's outcome: restore it ({lease_of} shows the writers)"
     else:
-        what = "the UIDs of the machines that may have a last copy" if key == LAST_COPIES else "the remediation history"
+        what = (
+            "the names of the machines that may have a last copy" if key == LAST_COPIES else "the remediation history"
+        )
         mend = f"it holds {what} and must be kept: restore it ({lease_of} shows the writers)"
     return Malformed(f"{describe(lease)}: annotation {key} cannot be read ({problem}); {mend}")

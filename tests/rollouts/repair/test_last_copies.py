@@ -1,12 +1,18 @@
 """A machine that may hold the last copy needs a name, however it came to hold it. No check guards these clusters."""
 
+import json
+
 import pytest
 
+from guards.kube.errors import Unreachable
 from guards.runner.session import LeaseSession
 from guards.simulator import faults
 from tests.rollouts.repair.outage import Outage
 from tests.support.rollouts.kubelets import lease
+from tests.support.rollouts.lab import Lab
 from tests.support.simulator import extra_faults
+
+LEASE, RECORD, PROGRESS = "capi-rollout-homelab", "capi-rollout/last-copies", "capi-rollout/progress"
 
 
 def one_of_two_is_replaced() -> Outage:
@@ -47,12 +53,99 @@ def test_it_stays_after_the_annotations_are_removed_that_messages_call_safe_to_r
     for _ in range(runs_since):
         world.git.commit("cp")
         world.run().refused("repair")
-    stored = world.cluster.find("Lease", "capi-rollout-homelab")
-    del stored.annotations["capi-rollout/progress"]
+    stored = world.cluster.find("Lease", LEASE)
+    del stored.annotations[PROGRESS]
     stored.annotations.pop("capi-rollout/pace", None)
     world.cluster.touch(stored)
     world.run("--acknowledge").refused("repair")
     assert "a-2" not in world.permitted
+
+
+def test_it_stays_if_its_pool_was_exempt_during_a_run():
+    world = one_of_two_is_replaced()
+    installed = world.cluster.installed
+    world.install(exempt="workers/a")
+    world.git.commit("cp")
+    assert world.run("--acknowledge").exit == 0
+    world.cluster.installed = installed
+    world.run("--acknowledge").refused("repair")
+    assert "a-2" not in world.permitted
+
+
+def test_it_stays_after_a_restore_that_gives_it_a_new_uid():
+    world = one_of_two_is_replaced()
+    Lab.restore_with_new_uids(world.cluster)
+    world.cluster.advance(900)
+    world.run("--acknowledge").refused("repair")
+    assert "a-2" not in world.permitted
+
+
+def test_it_stays_if_the_lease_lists_it_by_uid_and_only_in_the_progress():
+    world = one_of_two_is_replaced()
+    stored = world.cluster.find("Lease", LEASE)
+    progress = json.loads(stored.annotations[PROGRESS])
+    progress["memory"]["last_copies"] = [world.cluster.machine("a-2").uid]
+    stored.annotations[PROGRESS] = json.dumps(progress)
+    del stored.annotations[RECORD]
+    world.cluster.touch(stored)
+    world.git.commit("cp")
+    world.run("--acknowledge").refused("repair")
+    assert json.loads(world.cluster.find("Lease", LEASE).annotations[RECORD]) == ["a-2"]
+
+
+def test_it_stays_if_another_run_records_it_while_this_one_waits_for_the_lease():
+    world = one_of_two_is_replaced()
+    cluster = world.cluster
+    recorded = dict(cluster.find("Lease", LEASE).annotations)
+
+    def the_other_run_ends():
+        cluster.find("Lease", LEASE).annotations.update(recorded)
+        faults.edit_lease(cluster, LEASE, holderIdentity="")
+        cluster.put_workflow("other", "other", "Failed")
+
+    def the_other_run_begins():
+        cluster.put_workflow("other", "other")
+        for key in (RECORD, PROGRESS):
+            del cluster.find("Lease", LEASE).annotations[key]
+        faults.edit_lease(cluster, LEASE, holderIdentity="argo/other/other")
+        cluster.after(40, the_other_run_ends)
+
+    due = [the_other_run_begins]
+    cluster.listeners.append(
+        lambda event: event == "pod-started" and cluster.pod == "control-plane" and due and due.pop()()
+    )
+    world.git.commit("cp")
+    world.run("--acknowledge").refused("repair")
+    assert (due, "a-2" in world.permitted) == ([], False)
+
+
+def test_the_named_machine_gets_no_permit_until_the_other_is_recorded():
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.fail("a-1", "a-2")
+    world.mark("a-1")
+    until = world.cluster.seconds + 480
+
+    def around_write(body, send):
+        if world.cluster.seconds < until and RECORD in (body["metadata"].get("annotations") or {}):
+            raise Unreachable("etcdserver: request timed out")
+        return send()
+
+    world.cluster.around_write = around_write
+    world.repair("a-1").refused("repair")
+    assert world.removed == ["a-1"]
+    assert world.removed_at("a-1") > until
+
+
+@pytest.mark.parametrize("way", ["named", "recovered"])
+def test_the_record_is_removed_when_no_machine_is_left_in_it(way):
+    world = one_of_two_is_replaced()
+    assert json.loads(world.cluster.find("Lease", LEASE).annotations[RECORD]) == ["a-2"]
+    if way == "recovered":
+        extra_faults.recover(world.cluster, "a-2")
+        world.cluster.advance(60)
+    assert (world.repair("a-2") if way == "named" else world.run("--acknowledge")).exit == 0
+    assert RECORD not in world.cluster.find("Lease", LEASE).annotations
 
 
 def test_explain_labels_every_run_that_would_remove_it_as_a_loss_of_data():

@@ -39,8 +39,8 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 
 def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Keep an ordinary run from removing a machine that a repair run would remove only by name."""
-    suspects = poll.memory.last_copies
-    for machine in (m for m in could_go(poll, pool, removal) if m.uid in suspects and not is_available(m)):
+    suspects = last_copies(poll)
+    for machine in (m for m in could_go(poll, pool, removal) if m.name in suspects and not is_available(m)):
         repair = commands.repairing(poll, machine)
         yield Finding("repair", _last_copy(machine), remedies=(repair, commands.see_explain(poll)))
 
@@ -127,7 +127,7 @@ def why_named(poll: Poll, machine: Machine) -> str:
         return doubt(poll, machine)
     if len(down := down_with_data(poll)) > 1:
         return f"{are(down)} down together, so one of them may hold the last copy of some data"
-    if machine.uid in last_copies(poll):
+    if machine.name in last_copies(poll):
         return _last_copy(machine)
     return ""
 

@@ -22,7 +22,23 @@ def note_damage(poll: Poll) -> RunState:
         return memory
     down = poll.once(_not_back)
     found = damage(poll) & down if poll.parameters.repair else None
-    return replace(memory, damage=found, last_copies=last_copies(poll) & down)
+    still_down = last_copies(poll).intersection(m.name for m in poll.snapshot.machines if m.uid in down)
+    return replace(memory, damage=found, last_copies=still_down | _out_of_sight(poll))
+
+
+def _out_of_sight(poll: Poll) -> frozenset[str]:
+    """Return the recorded last copies that this poll does not list, except those that the run may remove by name.
+
+    Such a machine need not be gone: its pool may be exempt for a while. If it is gone, its entry has no effect.
+    """
+    listed = (each for m in poll.snapshot.machines for each in (m.name, m.uid))
+    return poll.memory.last_copies.difference(listed, poll.parameters.repair_machines)
+
+
+def recorded_last_copies(poll: Poll) -> list[Machine]:
+    """Return the machines that `RunState.last_copies` lists. A stored state may list them by UID."""
+    stored = poll.memory.last_copies
+    return [m for m in poll.snapshot.machines if m.name in stored or m.uid in stored] if stored else []
 
 
 def damage(poll: Poll) -> frozenset[str]:
@@ -32,16 +48,17 @@ def damage(poll: Poll) -> frozenset[str]:
 
 def _not_back(poll: Poll) -> frozenset[str]:
     """A machine that has only just become Ready again stays in the sets that it is in."""
-    suspects = poll.memory.last_copies.union(poll.memory.damage or (), (m.uid for m in others(poll.snapshot)))
+    suspects = {m.uid for m in (*recorded_last_copies(poll), *others(poll.snapshot))}.union(poll.memory.damage or ())
     return frozenset(m.uid for m in poll.snapshot.machines if m.uid in suspects and not is_back(m, poll))
 
 
 def last_copies(poll: Poll) -> frozenset[str]:
-    """Return the UIDs of the machines that have been down while another machine was down or wiped."""
+    """Return the names of the machines that have been down while another machine was down or wiped."""
+    recorded = frozenset(m.name for m in recorded_last_copies(poll))
     if not poll.parameters.repair:
-        return poll.memory.last_copies
+        return recorded
     down = [m for m in down_with_data(poll) if m.uid in damage(poll) or not is_ready(m)]
-    return poll.memory.last_copies.union(m.uid for m in down if len(down) > 1 or _missed_a_wipe(poll, m))
+    return recorded.union(m.name for m in down if len(down) > 1 or _missed_a_wipe(poll, m))
 
 
 def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:
