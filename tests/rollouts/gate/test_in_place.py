@@ -8,6 +8,7 @@ import pytest
 from guards.core.gate.machines.accounting import outstanding
 from guards.core.gate.plan import wanted
 from guards.core.gate.transitions import granted, next_deadline
+from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Ready
 from guards.core.permits import Gate, Override, Permit
 from guards.core.poll import Poll
@@ -137,7 +138,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     write, journal, session = Mock(), Mock(), Mock(step=CP, why_not="")
-    session.fence = Mock(lost="", confirm=lambda: alone)
+    session.fence = Mock(lost="", confirm=lambda: alone, ledger=LeaseState())
     monkeypatch.setattr(gatekeeper, "write_gate", write)
     monkeypatch.setattr(gatekeeper, "is_stored", Mock(return_value=False))
     monkeypatch.setattr(gatekeeper, "try_attention", Mock())
