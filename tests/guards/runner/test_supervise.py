@@ -51,6 +51,9 @@ class Session:
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
 
+    def caught_up(self, memory: RunState) -> RunState:
+        return memory
+
     def renew_and_store(self, poll: Poll) -> None:
         self.stored.append(poll.now)
 
