@@ -36,7 +36,7 @@ def test_a_dead_worker_stops_the_rollout_and_is_replaced_first(lab: Lab) -> None
         threading.Event().wait(30)
         assert (lab.leaving(), lab.machines().keys() & before) == ([], {healthy, dead})
 
-        explain = re.search(r"state and remedies: (.*? explain [\w -]+)", " ".join(run.output.split()))[1]
+        explain = re.search(r"state and remedies: (.*? explain( -\S+ \S+)+)", " ".join(run.output.split()))[1]
         *preparations, submit = printed_commands(lab, explain)
         for command in preparations:
             assert lab.shell(command).wait() == 0

@@ -1,5 +1,6 @@
-"""Cluster API, Argo and the run live in the cluster that they replace. This test comes last: the lab stays so."""
+"""Cluster API, Argo and the run live in the cluster that they replace."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,6 +14,13 @@ from tests.system.nodes.lab import Lab, execute, log
 from tests.system.nodes.observation import observed
 
 pytestmark = pytest.mark.nodes
+
+
+@pytest.fixture
+def movable_lab(doomed_lab: Lab) -> Iterator[Lab]:
+    """Remove the containers afterwards. The management cluster no longer knows them, and later tests need it to."""
+    yield doomed_lab
+    execute("kind", "delete", "cluster", "--name", doomed_lab.name)
 
 
 def move_into_itself(lab: Lab, folder: Path) -> None:
@@ -40,10 +48,9 @@ def load_step_image(lab: Lab) -> None:
     lab.management.patch(lab.workers, {"spec": {"template": {"spec": {"infrastructureRef": template["metadata"]}}}})
 
 
-def test_a_run_survives_the_drain_of_its_own_node(lab: Lab, tmp_path: Path) -> None:
-    if not lab.is_self_managed():
-        move_into_itself(lab, tmp_path)
-        lab = Lab(lab.name)
+def test_a_run_survives_the_drain_of_its_own_node(movable_lab: Lab, tmp_path: Path) -> None:
+    move_into_itself(movable_lab, tmp_path)
+    lab = Lab(movable_lab.name)
     lab.wait_until_settled()
     lab.install()
     before, workers = lab.machines(), lab.machines("workers")
