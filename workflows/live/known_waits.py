@@ -53,8 +53,7 @@ def _delays(wait: Wait) -> bool:
 
 def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
-    # Only a run can watch a broken machine, and that needs nothing of the operator.
-    found = [each for each in waits(poll.once(_as_a_run), pool, removal) if each.rule != "downtime"]
+    found = list(waits(poll.once(_as_a_run), pool, removal))
     known = [each for each in found if not any(_as_unknown(poll, each))]
     return list(dict.fromkeys((*known, *(unknown for each in found for unknown in _as_unknown(poll, each)))))
 
@@ -70,6 +69,8 @@ def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
     ]
     if wait.rule == "check":
         yield replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
+    elif wait.rule == "downtime":
+        yield replace(wait, reason=f"whether {wait.about} is {UNKNOWN}", until=None, key=ROUTINE)
     elif wait.rule == "heartbeat" and (found := poll.snapshot.heartbeats) and found.error:
         reason = f"whether the heartbeats are fresh is {UNKNOWN}"
         yield replace(wait, reason=reason, seen=f"from this machine: {found.error}", key=ROUTINE, remedies=())

@@ -147,8 +147,19 @@ def test_explain_repeats_the_remedies_of_a_failed_run_although_a_new_run_would_h
     faults.not_ready(lab.person, f"{SECOND}-1")
     apply(lab, maxConcurrentUnavailable="3", stuckAfter="3h")
     lab.person.advance(900)
-    assert "" in [each["rule"] for each in lab.document("status")["gate"]["pending"]]
+    assert "downtime" in [each["rule"] for each in lab.document("status")["gate"]["pending"]]
     assert f"revert or correct the last change to MachineDeployment {FIRST}" in lab.cli("explain").stdout
+
+
+def test_machine_that_no_run_has_seen_down_is_held_and_an_override_warns_of_that(lab: Enforced) -> None:
+    without_a_run(lab)
+    faults.not_ready(lab.person, f"{FIRST}-1")
+    lab.person.advance(3600)
+    explained = lab.cli("explain").stdout
+    opened = lab.cli("gate", "open", "--machine", f"{FIRST}-1", "--reason", "test", "--dry-run")
+    held = f"whether {FIRST}-1 stays down is unknown until a run evaluates it"
+    assert (held in explained, SUBMIT in explained, "goes next" in explained) == (True, True, False)
+    assert f"a run would not permit this: {FIRST}-1 is held: {held}" in opened.output
 
 
 def test_explain_does_not_promise_that_a_failing_check_recovers(lab: Enforced) -> None:

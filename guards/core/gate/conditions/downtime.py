@@ -61,9 +61,11 @@ def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
         return
     machines = others(poll.snapshot) if removal.is_repair else removal.machines
     if unsure := {m: left for m in machines if (left := left_to_watch(poll, m))}:
+        down = f"{names(list(unsure))} {'stays' if len(unsure) == 1 else 'stay'} down"
         yield Wait(
             "downtime",
-            f"confirming that {names(list(unsure))} {'stays' if len(unsure) == 1 else 'stay'} down",
+            f"confirming that {down}",
             f"a run must see that for {format_duration(_watch(poll))}, in case a clock was stepped",
             poll.snapshot.server_time + max(unsure.values()),
+            about=down,
         )
