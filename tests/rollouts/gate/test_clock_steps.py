@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from guards.runner.session import LeaseSession
 from guards.simulator import faults
 from tests.support.rollouts.harness import Cluster, pages
 from tests.support.simulator import clocks, extra_faults
@@ -59,6 +60,22 @@ def test_next_run_continues_to_watch_the_same_failure() -> None:
     stopped(cluster, 240)
     began = cluster.seconds
     cluster.run(200)
+    assert 60 <= cluster.grants[0].at - began < 150
+
+
+def test_next_run_continues_to_watch_although_it_cannot_reach_the_lease_as_it_begins(monkeypatch) -> None:
+    cluster, begin = with_dead_worker(), LeaseSession.begin
+    stopped(cluster, 240)
+
+    def begin_during_an_outage(session, first):
+        faults.cut_management(cluster, 1)
+        memory = begin(session, first)
+        cluster.advance(2)
+        return memory
+
+    monkeypatch.setattr(LeaseSession, "begin", begin_during_an_outage)
+    began = cluster.seconds
+    cluster.run(400)
     assert 60 <= cluster.grants[0].at - began < 150
 
 
