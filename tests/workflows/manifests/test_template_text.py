@@ -103,6 +103,13 @@ def test_legend_explains_an_oddity_only_if_the_template_has_it(everything: Any, 
     assert [each for each in oddities if each in small] == ["parameter-is-required"]
 
 
+def test_legend_does_not_explain_the_text_of_a_hook(tmp_path: Path) -> None:
+    manifest = built(tmp_path)
+    expected = legend(manifest)
+    manifest["spec"]["templates"][-1]["container"] = {"args": ["echo e30="]}
+    assert legend(manifest) == expected
+
+
 def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> None:
     text = as_text(everything)
     assert '\n            return f"Grüße an {machine}"\n' in text
