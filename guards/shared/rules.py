@@ -236,9 +236,9 @@ PRECONDITIONS = {
     "host-contention": "another machine is waiting for a host, and could take the freed one",
     "missing-image": "an image that a new machine needs does not exist",
     "disruption-budget": "a PodDisruptionBudget allows no eviction even when all its pods are healthy",
-    "local-volume": "a machine has a bound node-local volume that no `storage` entry covers; waits when it is next",
-    "last-copy": "a machine has data of a `storage` entry that may have no other copy; waits when it is next",
-    "storage-setup": "the setup of a storage system would stop a machine's drain or steps; waits when it is next",
+    "local-volume": "no `storage` entry covers a machine's bound node-local volume; the run waits at that machine",
+    "last-copy": "a machine may hold the only copy of a `storage` entry's data; the run waits at that machine",
+    "storage-setup": "a storage system's setup would stop a machine's drain or steps; the run waits at that machine",
 }
 """A description of each way in which a precondition can fail, keyed by rule ID.
 
