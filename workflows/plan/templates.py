@@ -117,5 +117,6 @@ def _finding(tree: Tree, reference: Reference, *, is_evident: bool) -> Finding:
         there = sorted({item.name for each, item in tree.applied if each.reached and _is_alike(reference, item)})
         text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
         text += f"; it applies {few(there, 4)}" if there else ""
-        return finding(RULE, reference.of, reference.place, f"{text}; {how_to_waive(RULE, reference.name)}")
+        text += "; correct the name, or add the template and list its file in the kustomization, if there is one"
+        return finding(RULE, reference.of, reference.place, f"{text}; or {how_to_waive(RULE, reference.name)}")
     return not_checked(reference, "it may be applied from outside this tree")

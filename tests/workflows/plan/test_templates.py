@@ -51,6 +51,11 @@ def test_misspelt_template_reference_makes_the_plan_infeasible(
     assert (found.exit, [each.rule for each in found.insights]) == (3, ["missing-template"])
 
 
+def test_missing_template_names_the_correction_before_the_waiver(tmp_path: Path) -> None:
+    [missing] = of_files(compare(tmp_path, INSIDE, pointed("workers"))).insights
+    assert "list its file in the kustomization, if there is one; or to waive it" in missing.what
+
+
 @pytest.mark.parametrize("tree", [OUTSIDE, APART | {"metal/template.yaml": TEMPLATE.replace("homelab", "south")}])
 def test_template_that_is_managed_outside_the_repository_is_reported_as_not_checked(
     tree: Manifests, tmp_path: Path
