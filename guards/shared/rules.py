@@ -144,8 +144,8 @@ OBJECTIONS = {
         "delete only, community Talos provider: the Machine lacks the etcd hook, or the hook is at work on a peer"
     ),
     "R-data": (
-        "delete only, enforce mode: another replacement is open, or a health check does not pass and may not be "
-        "skipped for a repair"
+        "delete only, enforce mode: the machine may hold a last copy, another replacement is open, or a health check "
+        "does not pass and may not be skipped for a repair"
     ),
     "R-successor": "delete only, enforce mode: Cluster API would not create a successor now, or it would not start",
     "R-withheld": (
@@ -194,7 +194,7 @@ GATE = {
     "scope": "the pool is outside this run's scope and stays held",
     "replacement": "a replacement is open; with a soak time or a check, it holds the next machine of every pool",
     "suspended": "somebody has suspended the Workflow in Argo",
-    "soak": "the last replacement has not been available for the soak time yet",
+    "soak": "the last replacement has not been available for the soak time, or a possible last copy for five minutes",
     "check": "a health check does not pass, or has not passed for `stableFor` yet",
     "heartbeat": "after `connect`: a Ready Node's Lease is stale, missing or unreadable; also withholds success",
     "downtime": "a machine counts as broken, but no run has seen it down for long enough to rule out a stepped clock",

@@ -15,6 +15,10 @@ from tests.support.simulator import extra_faults
 LEASE, RECORD, PROGRESS = "capi-rollout-homelab", "capi-rollout/last-copies", "capi-rollout/progress"
 
 
+def recorded(cluster):
+    return json.loads(cluster.find("Lease", LEASE).annotations[RECORD])
+
+
 def one_of_two_is_replaced() -> Outage:
     world = Outage({"a": 3})
     world.git.commit("a")
@@ -90,7 +94,7 @@ def test_it_stays_if_the_lease_lists_it_by_uid_and_only_in_the_progress():
     world.cluster.touch(stored)
     world.git.commit("cp")
     world.run("--acknowledge").refused("repair")
-    assert json.loads(world.cluster.find("Lease", LEASE).annotations[RECORD]) == ["a-2"]
+    assert recorded(world.cluster) == ["a-2"]
 
 
 def test_it_stays_if_another_run_records_it_while_this_one_waits_for_the_lease():
@@ -119,6 +123,68 @@ def test_it_stays_if_another_run_records_it_while_this_one_waits_for_the_lease()
     assert (due, "a-2" in world.permitted) == ([], False)
 
 
+def flap(cluster, name, seconds):
+    extra_faults.recover(cluster, name)
+    cluster.after(seconds, lambda: cluster.machine(name) and faults.not_ready(cluster, name))
+
+
+@pytest.mark.parametrize("seconds", [8, 240])
+def test_it_stays_if_it_is_ready_only_briefly(seconds):
+    world = one_of_two_is_replaced()
+    world.git.commit("cp")
+    world.on("removal", flap, world.cluster, "a-2", seconds, delay=10)
+    world.run("--acknowledge")
+    assert ("a-2" in world.permitted, recorded(world.cluster)) == (False, ["a-2"])
+
+
+@pytest.mark.parametrize("seconds", [3, 240])
+def test_it_is_not_scaled_away_while_it_is_briefly_ready(seconds):
+    world = Outage({"a": 4}, strict=True)
+    world.fail("a-1", "a-2")
+    world.mark("a-1")
+    world.cluster.change("a", replicas=3)
+    world.repair("a-1")
+    assert (world.removed, recorded(world.cluster)) == (["a-1"], ["a-2"])
+    world.mark("a-2")
+    world.cluster.change("a", replicas=2)
+    world.git.commit("cp")
+    world.on("removal", flap, world.cluster, "a-2", seconds, delay=10)
+    world.run("--acknowledge")
+    assert "a-2" not in world.permitted
+
+
+def test_it_stays_if_it_later_looks_empty():
+    world = Outage({"a": 2, "b": 0}, connected=True)
+    cluster = world.cluster
+    cluster.advance(100)
+    world.add_unbootable("b", 1)
+    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    world.git.commit("a")
+    world.fail("a-1")
+    world.repair("a-1")
+    assert (world.removed, recorded(cluster)) == (["a-1"], ["b-1"])
+    del cluster.leases["stray"]
+    cluster.leases.pop("a-1", None)
+    world.repair().refused("repair")
+    assert "b-1" not in world.permitted
+    assert (world.repair("b-1").exit, world.removed) == (0, ["a-1", "b-1"])
+
+
+def test_remediation_does_not_delete_it():
+    lab = Lab(workers={"a": 2, "b": 1}, remediator=True)
+    lab.scale("b", 2)
+    lab.advance(300)  # remediation touches only machines that are new
+    lab.commit("a")
+    extra_faults.break_down(lab, "b-2")
+    lab.break_node("a-1")
+    times = {"controlPlaneTimeout": "60m", "workersTimeout": "60m", "pollInterval": "60s"}
+    lab.run(repair="true", repairMachines="a-1", **times)
+    assert (lab.removed, recorded(lab)) == (["a-1"], ["b-2"])
+    run = lab.run(3 * 3600, until=lambda: lab.deletes_by_api, acknowledge="true", maxRemediations="2", **times)
+    assert not lab.deletes_by_api
+    assert "b-2 may hold the last copy" in run.logged("R-data")
+
+
 def test_the_named_machine_gets_no_permit_until_the_other_is_recorded():
     world = Outage({"a": 3})
     world.git.commit("a")
@@ -140,7 +206,7 @@ def test_the_named_machine_gets_no_permit_until_the_other_is_recorded():
 @pytest.mark.parametrize("way", ["named", "recovered"])
 def test_the_record_is_removed_when_no_machine_is_left_in_it(way):
     world = one_of_two_is_replaced()
-    assert json.loads(world.cluster.find("Lease", LEASE).annotations[RECORD]) == ["a-2"]
+    assert recorded(world.cluster) == ["a-2"]
     if way == "recovered":
         extra_faults.recover(world.cluster, "a-2")
         world.cluster.advance(60)
@@ -159,12 +225,14 @@ def test_it_goes_once_it_is_named():
     assert world.removed == ["a-1", "a-2"]
 
 
-def test_it_needs_no_name_once_it_has_recovered():
+def test_it_needs_no_name_once_it_has_been_ready_for_five_minutes():
     world = one_of_two_is_replaced()
     extra_faults.recover(world.cluster, "a-2")
+    back = world.cluster.seconds
     world.cluster.advance(60)
     world.run("--acknowledge").succeeded()
     assert sorted(world.removed) == ["a-1", "a-2", "a-3"]
+    assert world.removed_at("a-2") >= back + 300
 
 
 def test_scale_down_of_another_pool_during_the_repair_run_makes_the_machine_need_a_name():

@@ -9,16 +9,27 @@ from collections.abc import Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import with_data
 from guards.core.gate.conditions.priority import queue
-from guards.core.gate.machines.damage import candidates, damage, doubt, down_with_data, in_flight, last_copies
+from guards.core.gate.machines.damage import (
+    RECOVERED_AFTER,
+    candidates,
+    damage,
+    doubt,
+    down_with_data,
+    in_flight,
+    last_copies,
+    left_to_recover,
+    recorded_last_copies,
+)
 from guards.core.gate.machines.order import certainly_first, living
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
 from guards.core.gate.machines.requests import requested
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Wait
 from guards.core.wording import are, names
 from guards.parameters import Scope
+from guards.shared.durations import format_duration
 
 
 def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -42,10 +53,21 @@ def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
     suspects = last_copies(poll)
     for machine in (m for m in could_go(poll, pool, removal) if m.name in suspects and not is_available(m)):
         repair = commands.repairing(poll, machine)
-        yield Finding("repair", _last_copy(machine), remedies=(repair, commands.see_explain(poll)))
+        yield Finding("repair", last_copy(machine), remedies=(repair, commands.see_explain(poll)))
 
 
-def _last_copy(machine: Machine) -> str:
+def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Delay the removal of a machine that may hold a last copy and has only just become available again."""
+    for machine in recorded_last_copies(poll):
+        if is_available(machine) and machine in could_go(poll, pool, removal):
+            left = left_to_recover(poll, machine)
+            reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERED_AFTER)}"
+            until = poll.snapshot.server_time + left if left else None
+            yield Wait("soak", reason, "it may hold the last copy of some data", until)
+
+
+def last_copy(machine: Machine) -> str:
+    """Return why a machine in the record of last copies is not wiped without its name."""
     return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
 
 
@@ -124,11 +146,11 @@ def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
 def why_named(poll: Poll, machine: Machine) -> str:
     """Return why the machine goes only if the operator names it, or "" if it needs no name."""
     if is_empty(poll, machine):
-        return doubt(poll, machine)
+        return doubt(poll, machine) or (last_copy(machine) if machine in recorded_last_copies(poll) else "")
     if len(down := down_with_data(poll)) > 1:
         return f"{are(down)} down together, so one of them may hold the last copy of some data"
     if machine.name in last_copies(poll):
-        return _last_copy(machine)
+        return last_copy(machine)
     return ""
 
 

@@ -20,6 +20,8 @@ TWO_MINUTES = 120
 HOOK_REPEATS = 2
 REVOKED_PERMIT, AFTER_UPDATE = 40, 90
 """The documented seconds for which a revoked permit, and a machine after its in-place update, count as unavailable."""
+RECOVERY = 300
+"""The documented seconds for which a machine that a repair run saw down must be Ready again."""
 SAYS_IT_IS_STUCK = re.compile(r"\[deadlock\]|the run keeps waiting, and grants no permit; next: ")
 NAMES_A_WAY_OUT = re.compile(r"\[(cycle|manual-delete|delete-machine|scale-down)\]")
 
@@ -84,7 +86,15 @@ def _timers(state: State, history: History) -> float:
     not_ready = any(machine.not_ready_since is not None for machine in state.machines.values())
     settling = AFTER_UPDATE if any(each.in_place for each in history.departures) else REVOKED_PERMIT
     waits = settling + settings.soak + settings.source_lag + settings.stable_for
-    return max(waits, settings.repair_after if not_ready else 0) + settings.poll_interval
+    recovery = RECOVERY if _is_back_after_a_repair_run(state, history) else 0
+    return max(waits, recovery, settings.repair_after if not_ready else 0) + settings.poll_interval
+
+
+def _is_back_after_a_repair_run(state: State, history: History) -> bool:
+    earlier = (machine for each in history.between(state.at - RECOVERY, state.at) for machine in each.machines.values())
+    down = {each.name for each in earlier if each.was_ready and each.not_ready_since is not None}
+    repaired = any(run.repair and run.started <= state.at for run in history.runs)
+    return repaired and any(each.available and each.name in down for each in state.machines.values())
 
 
 def _discards(action: Action, history: History, replacements: list[Replacement]) -> Iterator[Finding]:
