@@ -19,6 +19,17 @@ def recorded(cluster):
     return json.loads(cluster.find("Lease", LEASE).annotations[RECORD])
 
 
+def one_is_down_and_one_only_seems_empty() -> Outage:
+    world = Outage({"a": 2, "b": 0}, connected=True)
+    cluster = world.cluster
+    cluster.advance(100)
+    world.add_unbootable("b", 1)
+    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    world.git.commit("a")
+    world.fail("a-1")
+    return world
+
+
 def one_of_two_is_replaced() -> Outage:
     world = Outage({"a": 3})
     world.git.commit("a")
@@ -154,13 +165,8 @@ def test_it_is_not_scaled_away_while_it_is_briefly_ready(seconds):
 
 
 def test_it_stays_if_it_later_looks_empty():
-    world = Outage({"a": 2, "b": 0}, connected=True)
+    world = one_is_down_and_one_only_seems_empty()
     cluster = world.cluster
-    cluster.advance(100)
-    world.add_unbootable("b", 1)
-    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
-    world.git.commit("a")
-    world.fail("a-1")
     world.repair("a-1")
     assert (world.removed, recorded(cluster)) == (["a-1"], ["b-1"])
     del cluster.leases["stray"]
@@ -294,13 +300,7 @@ def test_machine_that_missed_a_wipe_still_needs_a_name_after_it_is_turned_off():
 
 
 def test_worker_that_only_seems_empty_makes_another_down_machine_need_a_name():
-    world = Outage({"a": 2, "b": 0}, connected=True)
-    cluster = world.cluster
-    cluster.advance(100)
-    world.add_unbootable("b", 1)
-    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
-    world.git.commit("a")
-    world.fail("a-1")
+    world = one_is_down_and_one_only_seems_empty()
     world.repair("b-1").refused("repair")
     assert "a-1" not in world.permitted
 
