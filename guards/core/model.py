@@ -119,6 +119,10 @@ class MachineFacts:
     If so, the Machine's conditions may have missed changes to its Node, because Cluster API does not update them during
     a pause.
     """
+    shows_pause: bool = False
+    """Whether the Paused condition is True. After a pause, it stays so until Cluster API reconciles the Machine."""
+    requirements_since: datetime | None = None
+    """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

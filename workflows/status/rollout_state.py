@@ -37,6 +37,7 @@ _AWAITED = {
     "window": "a maintenance window",
     "hook": "a hook",
     "downtime": "confirmation that a machine stays down",
+    "recovery": "confirmation that a machine stays Ready",
 }
 
 

@@ -117,6 +117,8 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
     needed = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
     update, node_ready = read_update(item, where), _node_ready(item, version)
+    pause = condition(item, where, "Paused")
+    transitions = (pause.since, *(condition(item, where, kind).since for kind in needed))
     return MachineRow(
         name=required(item, "metadata", "name"),
         uid=required(item, "metadata", "uid"),
@@ -154,7 +156,9 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         or flag(item, "status", *provisioned),
         never_available=_was_never_available(item, where),
         node_never_ready=not node or (update.changed_at is None and _was_never_ready(item, node_ready)),
-        was_paused=_was_paused(item, where),
+        was_paused=_was_paused(item, pause),
+        shows_pause=pause.status is Ready.TRUE,
+        requirements_since=max(filter(None, transitions), default=None),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
@@ -286,8 +290,7 @@ def _was_never_ready(item: Object, node: Condition) -> bool:
     return any(abs(node.since - at) <= AT_ONCE for at in (created(item), found_at) if at)
 
 
-def _was_paused(item: Object, where: tuple[str, ...]) -> bool:
-    paused = condition(item, where, "Paused")
+def _was_paused(item: Object, paused: Condition) -> bool:
     return paused.status is Ready.TRUE or (paused.since is not None and paused.since > created(item) + FIRST_RECONCILE)
 
 

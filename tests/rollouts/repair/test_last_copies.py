@@ -6,8 +6,8 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.runner.session import LeaseSession
-from guards.simulator import faults
-from tests.rollouts.repair.outage import Outage
+from guards.simulator import conditions, faults, lifecycle
+from tests.rollouts.repair.outage import Outage, is_repair
 from tests.support.rollouts.kubelets import lease
 from tests.support.rollouts.lab import Lab
 from tests.support.simulator import extra_faults
@@ -146,6 +146,71 @@ def test_it_stays_if_it_is_ready_only_briefly(seconds):
     world.on("removal", flap, world.cluster, "a-2", seconds, delay=10)
     world.run("--acknowledge")
     assert ("a-2" in world.permitted, recorded(world.cluster)) == (False, ["a-2"])
+
+
+@pytest.mark.parametrize(
+    ("begin", "end", "target"),
+    [(faults.cut_workload, faults.restore_workload, ()), (faults.pause, faults.resume, ("Cluster", "homelab"))],
+    ids=["unreachable", "paused"],
+)
+def test_it_stays_if_it_fails_again_while_cluster_api_cannot_see_it(begin, end, target):
+    world = one_of_two_is_replaced()
+    cluster = world.cluster
+    flap(cluster, "a-2", 90)
+    cluster.after(85, begin, cluster, *target)
+    cluster.after(330, end, cluster, *target)
+    cluster.advance(20)
+    world.run("--acknowledge")
+    assert ("a-2" in world.permitted, recorded(cluster)) == (False, ["a-2"])
+
+
+def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
+    status, plain = {"a-2": "False"}, conditions.machine_conditions
+
+    def with_storage(machine, *others):
+        return plain(machine, *others) | {"StorageSettled": (status.get(machine.name, "True"), "Checked", "")}
+
+    def report(value):
+        status["a-2"] = value
+        world.cluster.look_again()
+
+    monkeypatch.setattr(lifecycle, "machine_conditions", with_storage)
+    world = Outage({"a": 3})
+    world.install(requiredConditions="workers:StorageSettled")
+    world.git.commit("a")
+    world.fail("a-1")
+    world.mark("a-1")
+    world.repair("a-1")
+    assert (world.removed, recorded(world.cluster)) == (["a-1"], ["a-2"])
+    world.git.commit("cp")
+    world.mark("a-2")
+    world.on("removal", report, "True", delay=10)
+    world.on("removal", report, "False", delay=30)
+    world.run("--acknowledge")
+    assert ("a-2" in world.permitted, recorded(world.cluster)) == (False, ["a-2"])
+
+
+def test_it_goes_by_name_once_its_flapping_host_is_switched_off():
+    world = one_of_two_is_replaced()
+    extra_faults.recover(world.cluster, "a-2")
+    world.cluster.advance(100)
+    world.fail("a-2", fault=faults.power_loss, seconds=700)
+    run = world.take(next(filter(is_repair, world.explained())))
+    assert (run.exit, world.removed) == (0, ["a-1", "a-2"])
+
+
+def test_explain_names_the_five_minutes_only_while_they_last():
+    world = one_of_two_is_replaced()
+    extra_faults.recover(world.cluster, "a-2")
+    said = []
+    world.cluster.after(120, lambda: said.append(world.terminal.run("capi-rollout explain --cluster homelab").text))
+    world.cluster.advance(30)
+    world.run("--acknowledge", seconds=120)
+    assert "waiting for confirmation that a machine stays Ready" in said[0]
+    assert ("a-2 is back" in said[0], "soak" in said[0]) == (True, False)
+    world.cluster.advance(3600)
+    assert recorded(world.cluster) == ["a-2"]
+    assert "a-2 is back" not in world.terminal.run("capi-rollout explain --cluster homelab").text
 
 
 @pytest.mark.parametrize("seconds", [3, 240])

@@ -10,17 +10,16 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import with_data
 from guards.core.gate.conditions.priority import queue
 from guards.core.gate.machines.damage import (
-    RECOVERED_AFTER,
     candidates,
     damage,
     doubt,
     down_with_data,
     in_flight,
     last_copies,
-    left_to_recover,
     recorded_last_copies,
 )
 from guards.core.gate.machines.order import certainly_first, living
+from guards.core.gate.machines.recovery import RECOVERED_AFTER, has_recovered, left_to_recover
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
 from guards.core.gate.machines.requests import requested
 from guards.core.gate.machines.versions import waits_for_control_plane
@@ -59,11 +58,11 @@ def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
 def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Delay the removal of a machine that may hold a last copy and has only just become available again."""
     for machine in recorded_last_copies(poll):
-        if is_available(machine) and machine in could_go(poll, pool, removal):
+        if is_available(machine) and not has_recovered(poll, machine) and machine in could_go(poll, pool, removal):
             left = left_to_recover(poll, machine)
             reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERED_AFTER)}"
             until = poll.snapshot.server_time + left if left else None
-            yield Wait("soak", reason, "it may hold the last copy of some data", until)
+            yield Wait("recovery", reason, "it may hold the last copy of some data", until)
 
 
 def last_copy(machine: Machine) -> str:

@@ -1,12 +1,11 @@
 """What a repair run found when it began. It removes only those machines, and tolerates no further outage."""
 
 from dataclasses import replace
-from datetime import timedelta
 
 from guards.core.gate.machines.accounting import in_excess
 from guards.core.gate.machines.emptiness import never_booted
-from guards.core.gate.machines.health import unchanged_for
 from guards.core.gate.machines.order import by_priority, living
+from guards.core.gate.machines.recovery import has_recovered
 from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.machines.roster import is_back, is_departing
 from guards.core.gate.machines.tracking import tracked
@@ -16,26 +15,16 @@ from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.storage import Disks, parse_storage
 
-RECOVERED_AFTER = timedelta(minutes=5)
-"""How long a machine that may hold a last copy must stay Ready before it is forgotten. A failing host can flap."""
-
 
 def note_damage(poll: Poll) -> RunState:
     """Record the unavailable machines at a repair run's first poll. One that recovers is forgotten."""
     memory = poll.memory
     if not (poll.parameters.repair or memory.last_copies or memory.damage is not None):
         return memory
-    down = poll.once(_not_back)
-    found = damage(poll) & down if poll.parameters.repair else None
-    unsure = (m.name for m in poll.snapshot.machines if m.uid in down or left_to_recover(poll, m))
-    return replace(memory, damage=found, last_copies=last_copies(poll).intersection(unsure) | _out_of_sight(poll))
-
-
-def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
-    """Return how much longer the machine must stay Ready. One that this run saw created only had to boot."""
-    if poll.snapshot.server_time - machine.created_at < poll.now - poll.memory.started_at:
-        return timedelta(0)
-    return max(RECOVERED_AFTER - unchanged_for(machine, poll), timedelta(0))
+    found = damage(poll) & poll.once(_not_back) if poll.parameters.repair else None
+    suspects = last_copies(poll)
+    kept = (m.name for m in poll.snapshot.machines if m.name in suspects and not has_recovered(poll, m))
+    return replace(memory, damage=found, last_copies=_out_of_sight(poll).union(kept))
 
 
 def _out_of_sight(poll: Poll) -> frozenset[str]:

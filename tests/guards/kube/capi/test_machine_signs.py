@@ -189,6 +189,13 @@ def test_v1beta2_infrastructure_ready_condition_takes_precedence_over_the_deprec
 
 
 @BOTH
+@pytest.mark.parametrize(("kind", "status"), [("Paused", "True"), ("Paused", "False"), ("StorageSettled", "True")])
+def test_pause_and_required_conditions_give_their_transition_time(version: str, kind: str, status: str) -> None:
+    row = machine_row(machine(version, seen={**HEALTHY, kind: (status, "Reason")}), version, ("StorageSettled",))
+    assert (row.requirements_since, row.shows_pause) == (CREATED, (kind, status) == ("Paused", "True"))
+
+
+@BOTH
 def test_machine_is_not_remediated_if_its_node_is_ready_but_a_readiness_gate_fails(version: str) -> None:
     """Check that a failing readiness gate on a Ready Node blocks remediation.
 

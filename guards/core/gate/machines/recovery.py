@@ -1,0 +1,31 @@
+"""When a machine that may hold a last copy has been back for long enough to go without its name."""
+
+from datetime import timedelta
+
+from guards.core.gate.machines.health import unchanged_for
+from guards.core.gate.machines.roster import is_back
+from guards.core.model import Machine, Ready
+from guards.core.poll import Poll, age
+
+RECOVERED_AFTER = timedelta(minutes=5)
+"""How long such a machine must stay available. A failing host can flap."""
+
+
+def has_recovered(poll: Poll, machine: Machine) -> bool:
+    return is_back(machine, poll) and not left_to_recover(poll, machine)
+
+
+def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
+    """Return how much longer the machine must stay available. One that this run saw created only had to boot."""
+    if poll.snapshot.server_time - machine.created_at < poll.now - poll.memory.started_at:
+        return timedelta(0)
+    return max(RECOVERED_AFTER - _seen_unchanged_for(poll, machine), timedelta(0))
+
+
+def _seen_unchanged_for(poll: Poll, machine: Machine) -> timedelta:
+    """Count no time in which Cluster API was paused or disconnected: Ready then keeps its last value."""
+    cluster = poll.snapshot.cluster
+    if cluster.paused or machine.paused or machine.shows_pause or cluster.remote_connection is Ready.FALSE:
+        return timedelta(0)
+    changes = filter(None, (cluster.remote_connection_since, machine.requirements_since))
+    return min((unchanged_for(machine, poll), *(age(each, poll) for each in changes)))
