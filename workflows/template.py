@@ -88,6 +88,7 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
         hooks=ending.lifecycle_hooks(site),
         active_deadline_seconds=int(deadline.total_seconds()),
         workflow_metadata=models.WorkflowMetadata(**run_metadata(NAME, NAMESPACE, SCOPE)),
+        # With hooks, the export names their weaker account here, for them to inherit, and this one on each own step.
         service_account_name=RUNNER,
         **steps.pod(site),
     ) as template:

@@ -53,7 +53,7 @@ def downgrade(successor: Successor) -> Iterator[Finding]:
     if successor.before and (text := _step(successor, "downgrade")):
         was, now = minor(successor.before.version.text()), minor(successor.version.text())
         if was and now == (was[0], was[1] - 1):
-            text += ". If this reverts an unfinished upgrade, a run accepts it: plan with --context"
+            text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
             yield Finding(Level.WARNING, successor.pool, successor.version, text)
         else:
             yield Finding(Level.ERROR, successor.pool, successor.version, text)

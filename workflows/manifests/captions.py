@@ -93,10 +93,10 @@ _IN_WATCH_MODE = _OF_TEMPLATES | {
 }
 
 _ODDITIES = {
-    '"default": "e30="': "A default of e30= is {}, which fails `trials` if preflight has not named the hooks to try.",
+    '"default": "e30="': "e30= is base64 of {}. If preflight gives no list of hooks, `trials` gets that and fails.",
     "parameter-is-required": "The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.",
     "/proc/self/maps": "`nothing` is a copy of glibc's loader. A trial runs it instead of the hook's own command.",
-    '"patch", "/talosctl"': "`machineconfig patch` has no patch, so it copies talosctl out of an image without cp.",
+    '"patch", "/talosctl"': "The talosctl image has no `cp`. `machineconfig patch` without a patch copies a file.",
 }
 """The line of the legend for each text that would puzzle a reviewer."""
 

@@ -70,7 +70,8 @@ class Infrastructure(Part):
         if reason := no_infrastructure(self.group, self.machines):
             raise ValueError(reason)
         if self.templates != f"{self.machines}Template":
-            raise ValueError(f"templates is {self.templates!r}, expected '{self.machines}Template'")
+            mismatch = f"templates is {self.templates!r}, expected '{self.machines}Template'"
+            raise ValueError(f"{mismatch} because machines is {self.machines!r}; correct one of them")
         return self
 
     @property

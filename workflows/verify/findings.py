@@ -81,7 +81,7 @@ RULES = {
     "removed-flag": "no Kubernetes component gets a removed flag or feature gate, or a locked gate's other value",
     "provider-version": "the kubeadm provider can roll out the new Kubernetes version (compared with git; a warning)",
     "minor-skip": "a control plane goes up by one minor version at most (compared with git)",
-    "downgrade": "a control plane does not go down a minor version (compared with git)",
+    "downgrade": "a control plane does not go down (compared with git; only a warning for one minor version)",
     "missing-image": "every image reference is valid",
     "reference": "every referenced template, Cluster and control plane exists",
     "immutable": "a changed template has a new name, and immutable fields are unchanged (compared with git)",
