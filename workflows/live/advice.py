@@ -17,5 +17,6 @@ HEADLINES = {
     "hook": "A hook holds the rollout",
     "check": "A health check holds the rollout",
     "heartbeat": "A missing heartbeat holds the rollout",
+    "recovery": "A machine that may have a last copy holds the rollout",
 }
 """Rule -> the problem in one short sentence."""

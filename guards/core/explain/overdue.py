@@ -18,6 +18,10 @@ from guards.shared.remedies import Remedy, Risk, Step, by_loss, safe
 _REPAIRS = {
     "check": "repair what the check reports, and the run continues",
     "hook": "find out why the hook does not finish, or why it has to repeat",
+    "recovery": (
+        "if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of each "
+        "required condition, pauses, and Cluster API's connection to the workload cluster"
+    ),
 }
 
 

@@ -6,8 +6,11 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.runner.session import LeaseSession
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import conditions, faults, lifecycle
+from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.repair.outage import Outage, is_repair
+from tests.support.rollouts.harness import pages
 from tests.support.rollouts.kubelets import lease
 from tests.support.rollouts.lab import Lab
 from tests.support.simulator import extra_faults
@@ -188,6 +191,47 @@ def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
     world.on("removal", report, "False", delay=30)
     world.run("--acknowledge")
     assert ("a-2" in world.permitted, recorded(world.cluster)) == (False, ["a-2"])
+
+
+def test_it_stays_if_it_dies_while_the_machine_controller_is_stalled():
+    world = Outage({"a": 3}, connected=True)
+    cluster = world.cluster
+    world.git.commit("a")
+    world.fail("a-1", "a-2")
+    world.mark("a-1")
+    world.repair("a-1")
+
+    def stall():
+        for each in cluster.machines():
+            each.lag_until = cluster.seconds + 300
+        cluster.after(301, cluster.look_again)
+
+    extra_faults.recover(cluster, "a-2")
+    cluster.after(60, stall)
+    cluster.after(65, lambda: world.fail("a-2", fault=faults.power_loss, seconds=0))
+    cluster.advance(20)
+    world.run("--acknowledge")
+    assert (world.permitted, recorded(cluster)) == (["a-1"], ["a-2"])
+
+
+def test_operator_is_paged_if_the_five_minutes_keep_restarting():
+    lab = WithAnOperator(workers={"a": 3})
+    lab.commit("a")
+    lab.break_node("a-2")
+    lab.break_node("a-1")
+    faults.annotate(lab, "a-1", DELETE_MACHINE, "true")
+    lab.run(repair="true", repairMachines="a-1")
+    assert (lab.removed, recorded(lab)) == (["a-1"], ["a-2"])
+    extra_faults.recover(lab, "a-2")
+    for start in range(200, 2 * 3600, 300):
+        lab.after(start, faults.cut_workload, lab)
+        lab.after(start + 70, faults.restore_workload, lab)
+    lab.advance(20)
+    earlier = len(pages(lab))
+    run = lab.run(3600, acknowledge="true")
+    assert lab.removed == ["a-1"]
+    assert any("the five minutes keep restarting" in each for each in pages(lab)[earlier:])
+    assert "the five minutes keep restarting" in lab.explain(run)
 
 
 def test_it_goes_by_name_once_its_flapping_host_is_switched_off():

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
 from guards.core.heartbeats import Pulse
@@ -29,9 +30,13 @@ def note_connection(poll: Poll) -> RunState:
 
 
 def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
-    """Delay the removal of machines that may hold data. A machine that goes alone needs no heartbeat of its own."""
+    """Delay the removal of machines that may hold data.
+
+    A machine that goes alone needs no heartbeat of its own, unless it may hold a last copy.
+    """
     if removal.loss is not Loss.NOTHING:
-        yield from _waits(poll, removal.machines[0] if len(removal.machines) == 1 else None)
+        exempt = len(removal.machines) == 1 and removal.machines[0] not in recorded_last_copies(poll)
+        yield from _waits(poll, removal.machines[0] if exempt else None)
 
 
 def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:

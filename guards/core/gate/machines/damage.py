@@ -5,7 +5,7 @@ from dataclasses import replace
 from guards.core.gate.machines.accounting import in_excess
 from guards.core.gate.machines.emptiness import never_booted
 from guards.core.gate.machines.order import by_priority, living
-from guards.core.gate.machines.recovery import has_recovered
+from guards.core.gate.machines.recovery import may_be_forgotten
 from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.machines.roster import is_back, is_departing
 from guards.core.gate.machines.tracking import tracked
@@ -23,7 +23,7 @@ def note_damage(poll: Poll) -> RunState:
         return memory
     found = damage(poll) & poll.once(_not_back) if poll.parameters.repair else None
     suspects = last_copies(poll)
-    kept = (m.name for m in poll.snapshot.machines if m.name in suspects and not has_recovered(poll, m))
+    kept = (m.name for m in poll.snapshot.machines if m.name in suspects and not may_be_forgotten(poll, m))
     return replace(memory, damage=found, last_copies=_out_of_sight(poll).union(kept))
 
 

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 from guards.core.gate.machines.health import unchanged_for
 from guards.core.gate.machines.roster import is_back
+from guards.core.heartbeats import Pulse
 from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, age
 
@@ -11,7 +12,16 @@ RECOVERED_AFTER = timedelta(minutes=5)
 """How long such a machine must stay available. A failing host can flap."""
 
 
+def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
+    """A stalled controller keeps reporting Ready, so on a connected cluster the Node must also have a heartbeat."""
+    if (found := poll.snapshot.heartbeats) is None:
+        return has_recovered(poll, machine) and not poll.memory.connected
+    is_current = not (found.error or found.is_outdated(poll.now))
+    return has_recovered(poll, machine) and is_current and found.pulse(machine.node) is Pulse.FRESH
+
+
 def has_recovered(poll: Poll, machine: Machine) -> bool:
+    """Return whether Cluster API has reported the machine as available for long enough."""
     return is_back(machine, poll) and not left_to_recover(poll, machine)
 
 
