@@ -21,6 +21,7 @@ from guards.storage.receipt import VERSION, Receipt
 from guards.storage.steps import Call, system_of
 from tests.guards.storage.longhorn.world import World as Longhorn
 from tests.guards.storage.rook.scripted import Scripted
+from tests.rollouts.repair.outage import Outage
 from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.rollouts.checked import Checked
 from tests.support.rollouts.harness import Cluster
@@ -125,6 +126,16 @@ def deadlocked() -> Simulation:
         return finish(cluster, Path(outputs), enforce="true", workersTimeout="5m", canary=SOAK)
 
 
+def last_copy() -> Cluster:
+    """Simulate a repair run that replaces one of two broken workers, and fails because the other was not named."""
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.fail("a-1", "a-2")
+    world.mark("a-1")
+    world.repair("a-1").refused("repair")
+    return world.cluster
+
+
 def storage_calls() -> dict[str, Call]:
     """Return a call of the step before a machine for each storage system, on a Node that holds data."""
     longhorn = Longhorn()
@@ -154,7 +165,8 @@ def record(config: Path, folder: Path) -> None:
         "parameters": site.own_parameters(site.clusters[0]),
         "receipts": {kind: _receipt(call) for kind, call in storage_calls().items()},
     }
-    for scenario in (held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked):
+    scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
+    for scenario in scenarios:
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())
     for name, document in documents.items():

@@ -1,4 +1,4 @@
-"""Tests that this version reads all mid-rollout state that releases de0afab, 2a84f003 and a48d4e8e stored.
+"""Tests that this version reads all mid-rollout state that the releases in `stored` wrote.
 
 `states.py` produced the stored files.
 """
@@ -32,7 +32,7 @@ from workflows.site import Site
 HERE = Path(__file__).parent
 STATES = ("held", "revoked", "suspended")
 LATER, WITH_RECORDS = "2a84f003", (*STATES, "permitted", "hook_pending", "hook_failed")
-WITH_EXPIRY = "a48d4e8e"
+WITH_EXPIRY, WITH_FINDINGS = "a48d4e8e", "0559dfb7"
 CLUSTER = "3480c0a8-6748-0185-12ed-41124c530a14"
 CP, W = "221ca685-61d4-80b0-9d6b-9f1dafaa31a5", "a24b5351-3d6e-45d0-8aa7-222a388e12c5"
 CP_1 = "ddd8ff84-069c-611d-a65c-4abc33daa86a"
@@ -220,7 +220,7 @@ def test_rollout_permit_with_replacement_records_is_written_back_unchanged(name:
     assert {each.expires_at for each in (*gate.permits, *gate.overrides)} | {gate.current_sets_expire_at} == {None}
 
 
-@pytest.mark.parametrize("release", [LATER, WITH_EXPIRY])
+@pytest.mark.parametrize("release", [LATER, WITH_EXPIRY, WITH_FINDINGS])
 @pytest.mark.parametrize("name", WITH_RECORDS)
 def test_no_field_of_a_stored_round_has_been_renamed_or_removed(name: str, release: str) -> None:
     progress = json.loads(stored(name, release)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
@@ -293,9 +293,10 @@ def test_report_reads_a_finished_workflow_with_rounds_and_hooks() -> None:
     assert (found.run.exit, "afterMachine hook purge failed" in found.run.reason) == (3, True)
 
 
+@pytest.mark.parametrize("release", [WITH_EXPIRY, WITH_FINDINGS])
 @pytest.mark.parametrize("name", [*WITH_RECORDS, "deadlocked"])
-def test_rollout_permit_with_expiry_times_is_written_back_unchanged(name: str) -> None:
-    assert is_stored(parse_gate(stored(name, WITH_EXPIRY)["RolloutPermit"]))
+def test_rollout_permit_with_expiry_times_is_written_back_unchanged(name: str, release: str) -> None:
+    assert is_stored(parse_gate(stored(name, release)["RolloutPermit"]))
 
 
 def test_unused_permit_and_its_current_sets_keep_their_expiry() -> None:
@@ -360,3 +361,30 @@ def test_failed_workflow_keeps_its_advice_in_its_events_and_its_report(
     assert values(end, "exit commands") == values(run, "exit commands") == (code, commands)
     assert words in end.message
     assert words in run.reason
+
+
+def test_machine_that_may_hold_a_last_copy_stays_recorded_with_its_downtime() -> None:
+    state = ledger("last_copy", WITH_FINDINGS)
+    assert state.last_copies == {"a-2"}
+    assert state.progress.last_copies == {"a-2"}
+    (downtime,) = state.progress.downtimes.values()
+    assert values(downtime, "since seen") == (at("00:00:03"), timedelta(minutes=5, seconds=21.336))
+
+
+def test_findings_in_the_lease_keep_their_remedies_and_what_each_can_lose() -> None:
+    (cause,) = ledger("last_copy", WITH_FINDINGS).outcome.causes
+    assert values(cause, "rule subject") == ("repair", "MachineDeployment a")
+    repair = "capi-rollout submit --cluster homelab --cluster-namespace default --repair --machine a-2"
+    assert [values(each, "command loss purpose") for each in cause.remedies] == [
+        ("kubectl -n default describe machine a-2", "nothing", "inspect"),
+        (repair, "data", "run"),
+    ]
+
+
+def test_findings_in_a_finished_workflow_keep_their_rules_and_their_first_steps() -> None:
+    workflow = stored("deadlocked", WITH_FINDINGS)["Workflow"]
+    end = next(each for each in history(workflow).events if isinstance(each, Ended) and each.exit)
+    assert [each.rule for each in end.causes] == ["", "budget", "replacement"]
+    (first,) = end.causes[0].remedies[1].first
+    assert first.text.startswith("if the spec is at fault, revert or correct the last change to MachineDeployment w")
+    assert report(workflow).run.exit == 4
