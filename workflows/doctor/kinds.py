@@ -4,8 +4,8 @@ The workflow's pods never read them.
 """
 
 from guards.kube.access import ARGO, SECRET, Kind
+from guards.kube.argo.applied import CONFIG_MAP
 from workflows.live.feature_gates import DEPLOYMENT
-from workflows.manifests.applied import CONFIG_MAP
 from workflows.verify.objects import EVENT_SOURCE, SENSOR
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))

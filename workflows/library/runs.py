@@ -15,8 +15,8 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import KubeError, NotConfigured
 from guards.parameters import ASKED
+from guards.runner.follower import Unfinished
 from workflows.connect.request import Request
-from workflows.live.outcome import Unfinished
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
 from workflows.submission import workflow

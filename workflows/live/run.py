@@ -15,10 +15,10 @@ from guards.kube.argo.rounds import PHASES
 from guards.kube.argo.workflow import is_suspended
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
+from guards.runner.follower import REPORT, result_of
 from guards.shared.semaphore import QUEUE, QUEUES
 from guards.shared.stages import CONCLUDE
 from guards.shared.text import printable
-from workflows.live.outcome import REPORT, result_of
 from workflows.terminal.person import SUBMITTED_BY
 
 STARTING = ("ContainerCreating", "PodInitializing")

@@ -9,6 +9,7 @@ from guards.core.model import Pool as Seen
 from guards.core.model import Snapshot
 from guards.core.rollout.tracking.timings import pace
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
+from guards.kube.argo.applied import applied_values, config_maps_in
 from guards.kube.capi.drains import drain_timeout
 from guards.kube.capi.listings import served_at
 from guards.kube.capi.observe import Observer
@@ -18,7 +19,6 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from workflows.live.progress import Source, Usual
-from workflows.manifests.applied import applied_values, config_maps_in
 from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
 
 TELLING = timedelta(minutes=3)

@@ -6,10 +6,10 @@ from datetime import timedelta
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import NotFound
+from guards.runner.follower import unknown
 from guards.shared.durations import format_duration
 from guards.shared.text import printable
 from workflows.live.document import Status, document
-from workflows.live.outcome import unknown
 from workflows.live.progress import Phase
 from workflows.live.screen import activity
 from workflows.live.situation import Reader, Situation

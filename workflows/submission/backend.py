@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Protocol
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.ports import Object
-from workflows.live.outcome import WorkflowSource
+from guards.runner.follower import WorkflowSource
 from workflows.terminal.problem import Problem
 
 if TYPE_CHECKING:

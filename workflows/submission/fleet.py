@@ -9,8 +9,8 @@ from enum import StrEnum
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import KubeError
+from guards.runner.follower import Unfinished
 from guards.shared.text import printable
-from workflows.live.outcome import Unfinished
 from workflows.submission.workflow import CreateUnconfirmed
 from workflows.terminal.layout import table
 from workflows.terminal.problem import Problem

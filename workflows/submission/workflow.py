@@ -14,9 +14,9 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
 from guards.kube.fields import label
 from guards.kube.ports import Object
+from guards.runner.follower import Follower
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE, RunMetadata, instance_labels, run_metadata
-from workflows.live.outcome import Follower
 from workflows.live.run import read_run
 from workflows.live.situation import labels_of
 from workflows.submission.backend import Backend

@@ -13,11 +13,11 @@ from typer.testing import CliRunner
 
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.runner.follower import result_of
 from tests.system.cluster.argo_server import NAME, Server, put, serving, store
 from tests.system.cluster.management import SITE, Management, Object, Run
 from workflows import RunError, submit, wait, workflow_template
 from workflows.cli import app
-from workflows.live.outcome import result_of
 from workflows.live.run import read_run
 from workflows.site import Argo, load
 

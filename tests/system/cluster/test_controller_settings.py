@@ -16,10 +16,10 @@ import yaml
 
 from ci.cluster import argo
 from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
+from guards.runner.follower import result_of
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from tests.system.cluster.management import SITE, Management, Object, Run, wait_for
 from workflows import export
-from workflows.live.outcome import result_of
 from workflows.manifests.metadata import BACKSTOP
 from workflows.site import Site, load
 

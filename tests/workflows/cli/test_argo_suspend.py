@@ -5,11 +5,11 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.argo.suspensions import approved
+from guards.runner.follower import Follower
 from tests.support.cli.approvals import suspend as wait_for_approval
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import set_spec, workflow
 from tests.support.status.world import RUN, supervised
-from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough
 

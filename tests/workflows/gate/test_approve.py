@@ -9,13 +9,13 @@ import yaml
 
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.suspensions import approved
+from guards.runner.follower import Follower
 from guards.simulator import faults
 from tests.support.cli.approvals import stored, suspend
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.fixtures import ROOT
 from tests.support.rollouts.watched import inputs
 from tests.support.status.world import RUN, node, put, run
-from workflows.live.outcome import Follower
 
 pytestmark = pytest.mark.thorough
 

@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
+from guards.kube.argo.applied import applied_values
 from tests.support.export.fleets import fleet
 from tests.support.export.lua import health
 from workflows import template
@@ -17,7 +18,6 @@ from workflows.exporter.files import export
 from workflows.exporter.overlay import rendered
 from workflows.manifests import settings
 from workflows.manifests.admission.health import checks
-from workflows.manifests.applied import applied_values
 from workflows.site import Site, SiteError
 
 ANNOTATIONS, VARIABLE = 256 * 1024, 128 * 1024

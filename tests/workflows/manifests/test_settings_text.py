@@ -15,12 +15,12 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters, read_site_values
+from guards.kube.argo.applied import applied_values
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
 from tests.support.export.fleets import fleet
 from workflows import template
 from workflows.exporter.overlay import ROOT, TEMPLATE_FILE, rendered
 from workflows.manifests import settings
-from workflows.manifests.applied import applied_values
 from workflows.manifests.run_defaults import site_values, values_by_cluster
 from workflows.manifests.settings_text import as_yaml
 from workflows.site import Site

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from guards.flags import read_parameters
+from guards.kube.argo.applied import applied_values
 from guards.kube.argo.suspensions import can_suspend
 from guards.parameters import Parameters
 from guards.shared.canary import of_pool
-from workflows.manifests.applied import applied_values
 from workflows.site import SiteError, load
 from workflows.template import build
 

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 import yaml
 
+from guards.kube.argo.applied import applied_values
 from guards.shared.check_specs import SECRETS_FOLDER, Check, decode
 from tests.support.checks.config import METAL, POOL, query
 from workflows import template
 from workflows.manifests import rbac
-from workflows.manifests.applied import applied_values
 from workflows.manifests.checks import ROLE
 from workflows.site import Site, SiteError, load
 

@@ -17,9 +17,9 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.errors import Unreachable
+from guards.runner.follower import Follower, result_of
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
-from workflows.live.outcome import Follower, result_of
 
 LOCK = "Waiting for capi-rollout/Mutex/default/homelab lock. Lock status: 0/1"
 NAME = "capi-homelab-x7k2p"

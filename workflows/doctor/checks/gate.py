@@ -12,6 +12,7 @@ from guards.kube.access import (
     ROLLOUT_PERMIT,
     WORKFLOW_TEMPLATE_KIND,
 )
+from guards.kube.argo.applied import applied_values
 from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import describe, label, text, whole
 from guards.kube.permits import parse_gate
@@ -33,7 +34,6 @@ from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.live.mode import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
-from workflows.manifests.applied import applied_values
 from workflows.site import Cluster
 from workflows.submission.workflow import APPLY
 

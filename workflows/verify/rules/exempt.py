@@ -8,11 +8,11 @@ from contextlib import suppress
 
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND, Kind
+from guards.kube.argo.applied import CONFIG_MAP, applied_values
 from guards.kube.errors import Malformed
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.naming import WORKFLOW_TEMPLATE
-from workflows.manifests.applied import CONFIG_MAP, applied_values
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules.pairs import cluster_of_control_plane

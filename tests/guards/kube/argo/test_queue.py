@@ -10,9 +10,9 @@ from guards.flags import read_parameters
 from guards.kube.argo.nodes import read_steps
 from guards.kube.argo.queue import stays, waiting_since
 from guards.kube.argo.workflow import judge
+from guards.runner.follower import result_of
 from tests.support.status.queue import queued
 from tests.support.status.world import node
-from workflows.live.outcome import result_of
 
 PARAMETERS = read_parameters({"clusterName": "homelab", "workflowUid": "u"})
 

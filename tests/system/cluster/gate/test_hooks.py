@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from ci.cluster import network
+from guards.runner.follower import result_of
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.hooked import AWKWARD, calls, direct, hooks
@@ -18,7 +19,6 @@ from tests.system.cluster.gate.test_kubeadm_rollouts import finished_runs, trigg
 from tests.system.cluster.gate.verdict import pool_of
 from tests.system.cluster.management import Object, Run, played_well
 from tests.system.gitops.repository import install_wheel
-from workflows.live.outcome import result_of
 from workflows.manifests.pod_security import container_context
 
 pytestmark = pytest.mark.cluster("capi")
