@@ -6,7 +6,7 @@ Precedence: flag, file, environment, default.
 import argparse
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -17,18 +17,22 @@ from pydantic.alias_generators import to_snake
 
 from guards.exits import Exit
 from guards.parameters import (
+    ASKED,
     BACKSTOP_KNOBS,
     CONTRACT,
     ENFORCING_CONTRACT,
     KNOBS,
     ROUND_KNOBS,
+    SUBMIT_KNOBS,
     VERDICT_KNOBS,
     BackstopParameters,
     Parameters,
     ParameterSpec,
     RoundParameters,
+    SubmitParameters,
     VerdictParameters,
 )
+from guards.shared.text import described, did_you_mean
 
 VERBS = {
     "preflight": "check whether the cluster can be rolled out safely",
@@ -39,6 +43,7 @@ VERBS = {
     "conclude": "close the gate, and output the call of the afterRollout hooks",
     "drill": "evaluate the preconditions and checks once, and send a test notification",
     "verdict": "wait for the trials of the hooks, and print their result (takes only a parameter file)",
+    "submit": "start a run from another Workflow, and wait for it (takes only a parameter file)",
     "report": "print the result of a Workflow and exit with its code",
     "backstop": "start runs for missed trigger events (takes only --namespaces, --workflow-namespace, --instance-id)",
 }
@@ -86,8 +91,8 @@ class Command:
     """A parsed command line: the verb, its parameters, and the kubeconfig and context (None for kubectl's defaults)."""
 
     verb: str
-    parameters: Parameters | BackstopParameters | RoundParameters | VerdictParameters
-    """The parameters of the subcommand (`verb`). `backstop`, `round` and `verdict` each have their own class."""
+    parameters: Parameters | BackstopParameters | RoundParameters | SubmitParameters | VerdictParameters
+    """The parameters of the subcommand (`verb`). `backstop`, `round`, `submit` and `verdict` have their own classes."""
     kubeconfig: str | None
     context: str | None
 
@@ -101,8 +106,10 @@ def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     """Parse the command line, parameter file and environment. Raise BadInput, or SystemExit(0) for --help."""
     given = vars(_parser().parse_args(argv))
     verb = given["verb"]
-    if verb in ("round", "verdict"):
+    if verb in ("round", "submit", "verdict"):
         own = read_file(Path(given["file"])) if given["file"] else {}
+        if verb == "submit":
+            return Command(verb, read_submit_parameters(own), given["kubeconfig"], given["context"])
         if verb == "verdict":
             return Command(verb, _read(own, VerdictParameters, VERDICT_KNOBS), given["kubeconfig"], given["context"])
         return Command(verb, _read(own, RoundParameters, ROUND_KNOBS), given["kubeconfig"], given["context"])
@@ -128,6 +135,34 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
     Raise BadInput that lists each invalid parameter with its actual and expected value.
     """
     return _read(filled_in(texts), Parameters, KNOBS)
+
+
+def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
+    """Parse the inputs of a rollout step, in which Argo has evaluated any expressions. Raise BadInput.
+
+    `cluster` is NAME or NAMESPACE/NAME, and must be one of `clusters`. An empty run parameter keeps its default.
+    """
+    own = dict(texts)
+    namespace, name = find_cluster(own.pop("cluster", ""), own.pop("clusters", "").split(","))
+    arguments = {"clusterName": name, "clusterNamespace": namespace}
+    for knob in ASKED:
+        if value := own.pop(knob.name, ""):
+            arguments.setdefault(knob.name, value)
+    read_parameters(arguments)
+    return _read({**own, "arguments": arguments}, SubmitParameters, SUBMIT_KNOBS)
+
+
+def find_cluster(wanted: str, listed: Sequence[str]) -> tuple[str, str]:
+    """Return the namespace and the name of the one listed NAMESPACE/NAME that `wanted` means. Raise BadInput."""
+    names = [each.partition("/")[2] for each in listed]
+    found = [each for each, name in zip(listed, names, strict=True) if wanted and wanted in (each, name)]
+    if not found:
+        hint = did_you_mean(wanted, listed if "/" in wanted else names) or ". Next: add it to `clusters`"
+        raise BadInput(f"cluster {described(wanted)} is not in the config file{hint}")
+    if len(found) > 1:
+        raise BadInput(f"there are several clusters {wanted}. Next: pass one of {', '.join(found)}")
+    namespace, _, name = found[0].partition("/")
+    return namespace, name
 
 
 def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
@@ -202,7 +237,7 @@ def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
     return {to_snake(key): _in_snake_case(value) if key == "source" else value for key, value in part.items()}
 
 
-def _read(texts: Mapping[str, str], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
+def _read(texts: Mapping[str, Any], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
     contract = texts.get("contract", CONTRACT)
     if contract not in (CONTRACT, ENFORCING_CONTRACT):
         raise BadInput(

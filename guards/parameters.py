@@ -6,6 +6,7 @@ help.
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
@@ -21,6 +22,7 @@ from guards.shared.hooks import parse_hooks
 from guards.shared.preconditions import parse_probes, valid_waiver
 from guards.shared.stages import Stage
 from guards.shared.storage import parse_storage
+from guards.shared.text import described, did_you_mean
 from guards.shared.trials import parse_trials
 from guards.shared.windows import parse_windows
 
@@ -399,6 +401,9 @@ class BackstopParameters(BaseModel):
         validate_default=True,
         description="Comma-separated NAMESPACE/KIND of the control planes. Empty: TalosControlPlane in each namespace.",
     )
+    skip_clusters: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
+        "", validate_default=True, description="Comma-separated NAMESPACE/NAME of the Clusters with `trigger: false`."
+    )
     workflow_namespace: Name = Field(description="Namespace of the runs.")
     instance_id: str = Field(
         "",
@@ -448,6 +453,29 @@ class VerdictParameters(BaseModel):
     workflow_name: OptionalName
     workflow_namespace: OptionalName
     workflow_uid: str
+
+
+class SubmitParameters(BaseModel):
+    """The parameters of `python -m guards submit`, a step of a user's own Workflow."""
+
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
+    )
+
+    arguments: dict[str, str] = Field(description="The validated arguments of the run, with its Cluster.")
+    node: str = Field(min_length=1, description="The full name of the step's Argo node.")
+    contract: str = CONTRACT
+    workflow_name: OptionalName
+    workflow_namespace: Name
+    workflow_uid: str = Field(min_length=1)
+
+    @property
+    def cluster_name(self) -> str:
+        return self.arguments["clusterName"]
+
+    @property
+    def cluster_namespace(self) -> str:
+        return self.arguments["clusterNamespace"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -500,6 +528,24 @@ KNOBS = _knobs(Parameters)
 ASKED = tuple(knob for knob in KNOBS if not knob.own)
 """The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
 
+
+def as_texts(given: object) -> dict[str, str]:
+    """Return a Python caller's run parameters in workflow syntax. Raise ValueError for an unknown name or type."""
+    if given is None:
+        return {}
+    if not isinstance(given, Mapping):
+        raise ValueError(f"parameters is {described(given)}, expected a mapping of names to values")
+    known = [knob.name for knob in ASKED]
+    texts = {}
+    for name, value in given.items():
+        if name not in known:
+            raise ValueError(f"unknown parameter {described(name)}{did_you_mean(str(name), known)}")
+        if not isinstance(value, str | int):
+            raise ValueError(f"parameter {name} is {described(value)}, expected a str, an int or a bool")
+        texts[name] = str(value).lower() if isinstance(value, bool) else str(value)
+    return texts
+
+
 OF_A_REPAIR = ("repair", "repairMachines")
 """The parameters that only an operator sets, for one run. No trigger and no config file does."""
 
@@ -513,4 +559,5 @@ That command's pod displays one stage of a machine's replacement, such as the so
 command has no flags, because only the WorkflowTemplate calls it.
 """
 
+SUBMIT_KNOBS = _knobs(SubmitParameters)
 VERDICT_KNOBS = _knobs(VerdictParameters)

@@ -19,7 +19,15 @@ from guards.kube.api.connect import connect
 from guards.kube.argo.progress import NODE_ID, UNTIL_READ, count_as_one
 from guards.kube.errors import NotConfigured
 from guards.output.journal import Journal
-from guards.parameters import SCOPES, BackstopParameters, Notify, Parameters, RoundParameters, VerdictParameters
+from guards.parameters import (
+    SCOPES,
+    BackstopParameters,
+    Notify,
+    Parameters,
+    RoundParameters,
+    SubmitParameters,
+    VerdictParameters,
+)
 from guards.probes.context import Tools
 from guards.runner.notifier import Receiver
 from guards.runner.revocation import grants_permits, try_revoke
@@ -84,6 +92,10 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         return int(run_backstop(client, client, journal, parameters).exit)
     if isinstance(parameters, RoundParameters):
         return int(run_round(client, client, journal, parameters).exit)
+    if isinstance(parameters, SubmitParameters):
+        from guards.runner.submitter import run_submit
+
+        return int(run_submit(client, client, journal, parameters).exit)
     if isinstance(parameters, VerdictParameters):
         from guards.drill.verdict import run_verdict
 

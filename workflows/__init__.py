@@ -10,13 +10,14 @@ The names in `__all__` are stable; the modules that define them may move.
 """
 
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from workflows.exporter.files import export
     from workflows.library.drill import DrillResult, drill
     from workflows.library.hook_runs import HookResult, run_hook
-    from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template
+    from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template, step
+    from workflows.library.own_workflows import mutex, rollout
     from workflows.library.runs import (
         MaybeSubmitted,
         Run,
@@ -49,7 +50,10 @@ __all__ = [
     "hera_backstop",
     "hera_workflow",
     "hera_workflow_template",
+    "mutex",
+    "rollout",
     "run_hook",
+    "step",
     "submit",
     "trigger",
     "wait",
@@ -74,7 +78,10 @@ _PLACES = {
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),
     "hera_workflow_template": ("workflows.library.objects", "hera_workflow_template"),
+    "mutex": ("workflows.library.own_workflows", "mutex"),
+    "rollout": ("workflows.library.own_workflows", "rollout"),
     "run_hook": ("workflows.library.hook_runs", "run_hook"),
+    "step": ("workflows.library.objects", "step"),
     "submit": ("workflows.library.runs", "submit"),
     "trigger": ("workflows.sensor", "trigger"),
     "wait": ("workflows.library.runs", "wait"),
@@ -82,9 +89,14 @@ _PLACES = {
 }
 
 
-def __getattr__(name: str) -> Any:
-    """Import a public API name on first use. Hera takes a second to load, and most commands do not need it."""
-    if name not in _PLACES:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    module, attribute = _PLACES[name]
-    return getattr(import_module(module), attribute)
+if not TYPE_CHECKING:  # a type checker would otherwise accept any misspelt name
+
+    def __getattr__(name: str) -> object:
+        """Import a public API name on first use. Hera takes a second to load, and most commands do not need it."""
+        if name not in _PLACES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        module, attribute = _PLACES[name]
+        return getattr(import_module(module), attribute)
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

@@ -107,7 +107,7 @@ PAGES: dict[str, Callable[[str], str]] = {
     "docs/hooks.md": hooks,
     "docs/cli.md": cli,
     "docs/configuration.md": lambda page: _with_start(page, config_reference()),
-    "docs/python.md": python_api,
+    "docs/python-reference.md": python_api,
     "rollout.schema.json": lambda _: site.schema(),
     "status.schema.json": lambda _: document.schema(),
 }

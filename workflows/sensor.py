@@ -8,7 +8,7 @@ fails with AlreadyExists.
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from guards.kube.argo.triggered import ARGUMENTS, triggered_run
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -36,6 +36,15 @@ local function cluster(metadata)
   return false
 end
 """
+_SKIP_BY_LABEL = f"""\
+if (event.body.metadata.labels or {{{{}}}})["{CLUSTER_LABEL}"] == "{{}}" then return false end
+"""
+_SKIP_BY_OWNER = """\
+for _, owner in ipairs(event.body.metadata.ownerReferences or {{}}) do
+  if owner.kind == "Cluster" and owner.name == "{}" then return false end
+end
+"""
+"""The Lua that drops the events of a cluster with `trigger: false`. `{}` stands for its name."""
 ONLY_NEW_GENERATIONS = """\
 local new = event.body.metadata
 if new.deletionTimestamp ~= nil then return false end
@@ -135,8 +144,8 @@ def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterato
     `tcpGeneration`.
     """
     pairs = (
-        (_dependency(event, source_of[event], adapter), _trigger(site, event, adapter))
-        for event, (_, adapter) in watched.items()
+        (_dependency(event, source_of[event], adapter, site.untriggered_in(namespace)), _trigger(site, event, adapter))
+        for event, (namespace, adapter) in watched.items()
     )
     parts = packed(((pair, [each.written() for each in pair]) for pair in pairs), ENVIRONMENT)
     for name, part in numbered(NAME, parts):
@@ -190,8 +199,15 @@ def _watched(namespace: str, adapter: Adapter) -> events.ControlPlaneGeneration:
     )
 
 
-def _dependency(event: str, source: str, adapter: Adapter) -> events.Dependency:
-    script = events.Filters(script=(_HAS_LABEL if adapter.labelled else _HAS_OWNER) + ONLY_NEW_GENERATIONS)
+def _dependency(event: str, source: str, adapter: Adapter, untriggered: Sequence[str]) -> events.Dependency:
+    without_trigger = ""
+    for name in untriggered:  # a Kubernetes name, so it needs no escaping
+        if adapter.labelled:
+            without_trigger += _SKIP_BY_LABEL.format(name)
+        else:
+            without_trigger += _SKIP_BY_OWNER.format(name)
+    finder = _HAS_LABEL if adapter.labelled else _HAS_OWNER
+    script = events.Filters(script=finder + without_trigger + ONLY_NEW_GENERATIONS)
     return events.Dependency(name=event, event_source_name=source, event_name=event, filters=script)
 
 

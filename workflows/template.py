@@ -14,6 +14,7 @@ from guards.shared.durations import parse_duration
 from guards.shared.hooks import CALL
 from guards.shared.naming import (
     DRILL_TEMPLATE,
+    LOCK_NAMESPACE,
     RUN_KEPT,
     WORKFLOW_TEMPLATE,
     drill_metadata,
@@ -26,6 +27,7 @@ from guards.shared.trials import DRILL, ROWS, SIDECAR, TRIALS
 from workflows.manifests import captions, ending, hooks, scopes, steps, talosctl, trials
 from workflows.manifests.arguments import arguments
 from workflows.manifests.assembly import assembled
+from workflows.manifests.customize import customized
 from workflows.manifests.expressions import TOLERATED, all_of, has_not_failed, output_of, pasted
 from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolated
 from workflows.manifests.metadata import DRILLER, PART_OF, RUNNER, Manifest
@@ -34,11 +36,6 @@ from workflows.manifests.scopes import AGAIN, DECISION
 from workflows.site import Site
 from workflows.site.model import exportable
 
-LOCK_NAMESPACE = "capi-rollout"
-"""The namespace in the key of the per-cluster Argo mutex.
-
-It is fixed so that runs in different namespaces share the mutex; no such namespace needs to exist.
-"""
 DRILL_KEPT = timedelta(days=1)
 
 NAME = "{{workflow.parameters.clusterName}}"
@@ -150,7 +147,7 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
 
     tried = of_hooks if tries_hooks else []
     of_trials = trials.templates(site, tried, drill=False) if tried or has_sidecar else []
-    return assembled(site, template, RUN_KEPT, [*of_hooks, *of_trials], hooks.workflow_fields(site))
+    return customized(site, assembled(site, template, RUN_KEPT, [*of_hooks, *of_trials], hooks.workflow_fields(site)))
 
 
 @isolated

@@ -8,6 +8,8 @@ import re
 from dataclasses import dataclass, replace
 from functools import cache
 
+from guards.shared.naming import WORKFLOW_TEMPLATE
+
 CAPI = "cluster.x-k8s.io"
 CONTROL_PLANE = "controlplane.cluster.x-k8s.io"
 BOOTSTRAP = "bootstrap.cluster.x-k8s.io"
@@ -178,6 +180,14 @@ def read_only(rules: tuple[Rule, ...]) -> tuple[Rule, ...]:
 
 HOOK_RULES = (_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
+
+_TEMPLATE = Rule(ARGO, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), (WORKFLOW_TEMPLATE,))
+
+SUBMITTER_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")), _TEMPLATE)
+"""The RBAC rules that a rollout step of a user's Workflow needs, all in the Workflows' namespace."""
+
+GUARDS_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)), _TEMPLATE)
+"""The RBAC rules that the public guards need in the Workflows' namespace: for the settings and the Lease's holder."""
 
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
 """The RBAC rules that the Argo Events Sensor needs to create Workflows in their namespace."""

@@ -81,6 +81,8 @@ def _namespace(
 def _one(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
 ) -> Report:
+    if f"{generation.namespace}/{generation.cluster}" in parameters.skip_clusters:
+        return Report(f"{generation} has `trigger: false`")
     try:
         decision = judge(generation, _exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
         return _follow(cluster, parameters, generation, decision)

@@ -5,7 +5,7 @@ Workflow as Succeeded if it is terminated while it waits for the cluster's mutex
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Protocol
 
@@ -31,9 +31,13 @@ _ENDED = ("Succeeded", "Failed", "Error")
 
 
 class WorkflowSource(Protocol):
-    """The interface for waiting on a Workflow: a client that fetches it, and a clock for the pauses between polls."""
+    """The part of an API client that waiting for a Workflow needs."""
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object: ...
+
+
+class Pauses(Protocol):
+    """The part of a clock that waiting for a Workflow needs."""
 
     def now(self) -> datetime: ...
 
@@ -49,12 +53,14 @@ class Follower:
     """Polls one Workflow, identified by name and UID."""
 
     cluster: WorkflowSource
-    clock: WorkflowSource
+    clock: Pauses
     namespace: str
     name: str
     uid: str
     tell: Callable[[str], object] | None = None
     """A callback that receives a message when the run is suspended or queued."""
+    workflow: Object = field(default_factory=dict, init=False)
+    """The Workflow as last read."""
     _told: suspensions.Suspension | None = None
     _suspended: bool = False
     _queued: datetime | None = None
@@ -87,6 +93,7 @@ class Follower:
         self._unreachable_since = None
         if workflow["metadata"].get("uid") != self.uid:
             return unknown(f"Workflow {self.namespace}/{self.name} is another one of the same name")
+        self.workflow = workflow
         if self.tell and (suspension := suspensions.active(workflow)) and suspension != self._told:
             self._told = suspension
             self.tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")

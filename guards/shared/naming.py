@@ -5,6 +5,17 @@ from typing import TypedDict
 
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 DRILL_TEMPLATE = "capi-rollout-drill"
+ARGO_NAMESPACE = "argo"
+"""The namespace of the WorkflowTemplate if nothing names another."""
+
+SUBMITTER, GUARDS = "capi-rollout-submitter", "capi-rollout-guards"
+"""The ServiceAccounts for users' own Workflows: one starts runs, and the other calls the public guards."""
+
+LOCK_NAMESPACE = "capi-rollout"
+"""The namespace in the key of the per-cluster Argo mutex.
+
+It is fixed so that runs in different namespaces share the mutex; no such namespace needs to exist.
+"""
 
 RUN_KEPT = timedelta(days=7)
 """How long a finished run's Workflow is kept.
@@ -52,6 +63,8 @@ SKIP_CHECKS = "machineset.cluster.x-k8s.io/skip-preflight-checks"
 """The annotation with the comma-separated preflight checks that Cluster API skips before it creates a worker."""
 MARK = "capi-rollout/"
 """The prefix of the annotations with which operators control a run."""
+SUBMITTED_BY = f"{MARK}submitted-by"
+"""The Workflow annotation that records who submitted the run."""
 HOLD_ANNOTATION = f"{MARK}hold"
 PAUSE_CLUSTER = '{"spec":{"paused":true}}'
 """The merge patch that pauses the reconciliation of all objects of a Cluster."""

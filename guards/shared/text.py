@@ -1,7 +1,9 @@
 """Sanitizing and truncation of external text (names, conditions, responses) for terminals, logs and the Argo UI."""
 
 import base64
+import difflib
 import re
+from collections.abc import Iterable
 from urllib.parse import unquote, urlsplit
 
 _PIECE = re.compile(r"""(?<!\w)'[^']*'|"[^"]*"|[()]|; |\. (?=[A-Z])""")
@@ -11,6 +13,25 @@ def printable(text: str, limit: int) -> str:
     """Return the text as one line of at most `limit` characters, with unprintable characters replaced by spaces."""
     plain = "".join(char if char.isprintable() else " " for char in text)
     return plain if len(plain) <= limit else plain[: limit - 1] + "…"
+
+
+def described(value: object) -> str:
+    """Return a wrong argument for an error message: its `repr` if that is short, or else its type."""
+    text = repr(value)
+    return text if len(text) <= 80 else f"a {type(value).__name__}"
+
+
+def in_python_terms(message: str) -> str:
+    """Return an error message with the Python API's argument names in place of the CLI's flags."""
+    message = re.sub(r"(^|pass |check )--(context|kubeconfig)( NAME| FILE)?", r"\1\2", message)
+    message = re.sub(r"pass -n$", "pass namespace", message)
+    return re.sub(r" \(--[a-z-]+\):", ":", message)
+
+
+def did_you_mean(name: str, known: Iterable[str], similarity: float = 0.6) -> str:
+    """Return `, did you mean X?` for the closest known name, or "" if none is close."""
+    near = difflib.get_close_matches(name, list(known), 1, similarity)
+    return f", did you mean {near[0]}?" if near else ""
 
 
 def cut(text: str, limit: int) -> str:

@@ -13,6 +13,7 @@ ACCEPTED = {
     "cli verify --since: lost default HEAD",  # still HEAD, but no longer declared in the option
     "config.notify.urlSecret: removed",  # 5176d21 rejected any value but null, which is still accepted
     "config.notify{}: now requires receiver",  # `notify: {}` is still accepted
+    "call hera_workflow: lost annotation capi-rollout/submitted-by",  # it named the author of every later run
 }
 """Known interface differences that are not breaking changes."""
 

@@ -1,6 +1,7 @@
 """The `connect` command."""
 
 import sys
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -11,6 +12,7 @@ from workflows.pause.command import Yes
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
 from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, SiteFile, load_site, management_cluster
 from workflows.terminal.target import resolve
+from workflows.yamls.header import was_exported_by_a_program
 
 if TYPE_CHECKING:
     from workflows.connect.accounts import Account
@@ -73,6 +75,7 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
         raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
     of, given = load_site(site or SITE), {"clusterName": cluster, "clusterNamespace": cluster_namespace}
     request = Request.of(of, resolve(of, namespace, {key: each for key, each in given.items() if each}), undo=undo)
+    request = replace(request, may_lack_hooks=was_exported_by_a_program((site or SITE).parent))
     if print_only:
         _print(request.accounts, output)
         return

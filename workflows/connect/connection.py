@@ -42,6 +42,8 @@ class Connector:
     """Called with the warnings, if there are any. It raises unless the operator accepts them."""
     tell: Callable[[str], None]
     """Called with each change when it is made, and with each note."""
+    may_lack_hooks: bool = False
+    """Whether a program has added hooks that the config does not show. Their accounts are then not just removed."""
     changes: list[str] = field(default_factory=list, init=False)
 
     def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
@@ -56,7 +58,8 @@ class Connector:
         live = {} if store_only else _live(client, wanted)
         _require_ours(wanted, live)
         admin = objects.admin_warnings(() if store_only else accounts, live)
-        if warnings := [*admin, *store.warnings(account.secret for account in accounts)]:
+        unknown = _removed_accounts(wanted, live) if self.may_lack_hooks else ()
+        if warnings := [*admin, *unknown, *store.warnings(account.secret for account in accounts)]:
             self.agree(warnings)
         self._apply(client, objects.additions(wanted, live))
         kubeconfigs, unreached = {}, ""
@@ -101,6 +104,16 @@ class Connector:
                     (client.create if write.verb == "create" else client.update)(KINDS[kind], namespace, write.body)
             self.changes.append(f"{cluster} cluster: {write}")
             self.tell(self.changes[-1])
+
+
+def _removed_accounts(wanted: list[Object], live: Mapping[Place, Object]) -> Iterator[str]:
+    for write in objects.removals(wanted, live):
+        kind, _, name = objects.place(write.body)
+        if kind == "ServiceAccount":
+            yield (
+                f"{name} would be removed, but a hook that your Python program has exported may need it. "
+                "Call connect_cluster from that program instead"
+            )
 
 
 @contextmanager

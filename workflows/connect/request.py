@@ -27,6 +27,8 @@ class Request:
     name: str
     cluster: Cluster | None
     """The Cluster's part of the config file. None to undo, which also works once that part is gone."""
+    may_lack_hooks: bool = False
+    """Whether the exported manifests are those of a Python program, and `site` is only its config file."""
 
     @classmethod
     def of(cls, site: Site, target: Target, *, undo: bool) -> "Request":
@@ -55,7 +57,7 @@ class Request:
         if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
             raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
         workload = Workload(management, self.namespace, self.name)
-        connector = Connector(workload, self.home, agree, tell)
+        connector = Connector(workload, self.home, agree, tell, self.may_lack_hooks)
         notes: list[str] = []
         if self.cluster is None:
             self._undo(connector, access, store_only=store_only)

@@ -33,6 +33,7 @@ from workflows.doctor.collect import accounts
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Row, bad, unknown
 from workflows.manifests import settings
+from workflows.site import SiteError
 from workflows.verify.appliers.argo_cds import SETTINGS
 
 
@@ -54,7 +55,13 @@ def _accounts(facts: Facts) -> Iterator[Row]:
 
 
 def _template(facts: Facts) -> Iterator[Row]:
-    yield from installed.template(facts, template.build(facts.site.without_imports()))
+    try:
+        # Only the function itself can tell what it makes of the template, and it may refer to the hooks' templates.
+        exported = template.build(facts.site if facts.site.customize else facts.site.without_imports())
+    except SiteError as error:
+        yield bad(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
+    else:
+        yield from installed.template(facts, exported)
     yield from installed.config_maps(facts, [*settings.semaphore(facts.site), *settings.config_maps(facts.site)])
     yield from referenced.templates(facts)
 

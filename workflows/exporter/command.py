@@ -35,17 +35,18 @@ def export(  # noqa: PLR0913 - a parameter is a flag
 
     Files that you wrote are never overwritten. If your kustomization needs changes, they are printed.
     Talos patches are validated offline with talosctl, if it is on PATH.
-    The files of `python` hooks are imported, and so executed, also with --check and --diff.
+    The files of `python` hooks and of `customize` are imported, and so executed, also with --check and --diff.
     """
     loaded = load_site(site, for_export=True)
-    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export  # slow: loads Hera
+    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to  # slow: Hera
+    from workflows.exporter.programs import OfAProgram
     from workflows.site import SiteError
 
     try:
-        found = export(loaded, site.parent, check or diff, image, only)
+        found = export_to(loaded, site.parent, check=check or diff, image=image, only=only, is_cli=True)
     except SiteError as error:
         raise Problem(Exit.USAGE, str(error)) from error
-    except (HandWritten, OtherImage, Unreadable, Unwritable) as error:
+    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
         raise Problem(Exit.REFUSED, str(error)) from error
     rows = [{"path": str(change.path), "change": change.verb} for change in found.changes]
     todos = [{"path": str(todo.path), "add": todo.add, "remove": todo.remove} for todo in found.todos]

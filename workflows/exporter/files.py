@@ -36,13 +36,15 @@ from workflows.exporter.overlay import (
 )
 from workflows.exporter.patch_checks import check_patches
 from workflows.exporter.pool_by_pool import of_pool, patches_in, pools
+from workflows.exporter.programs import removed_hooks, require_nothing_dropped
 from workflows.manifests import kustomize
 from workflows.manifests.hooks import images_in
 from workflows.manifests.metadata import Manifest
 from workflows.site import RESERVED_OVERLAYS, Cluster, Image, Pool, Site, SiteError
 from workflows.site.checks import uncompiled_warning
-from workflows.site.model import as_site
+from workflows.site.model import as_site, is_of_a_program
 from workflows.yamls import plain as yamls
+from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
 
 Kustomizations = dict[PurePosixPath, tuple[PurePosixPath, Manifest]]
 """The kustomization files that the user maintains, as a mapping from default path to (actual path, content).
@@ -69,8 +71,10 @@ def _to_keep(path: PurePosixPath) -> str:
         return ", or keep it and remove `bundle` from the config file"
     if path.parent.name not in RESERVED_OVERLAYS:
         return ", or keep it and remove `overlay` from the config file"
+    if path == TEMPLATE_PATH:
+        return ", and make your changes in a `customize` function (docs/python.md#change-the-exported-template)"
     yours = "a kustomization of yours" if path.parent.name in GENERATED else path.with_name(KUSTOMIZATION)
-    return f", and put your changes under `patches` in {yours} (docs/python.md#change-the-exported-template)"
+    return f", and put your changes under `patches` in {yours}"
 
 
 class Unreadable(Exception):
@@ -150,7 +154,7 @@ def export(
 ) -> Exported:
     """Write the manifests of `site` to the folder `overlay/` in `root`, as `capi-rollout export` does.
 
-    The source files of `python` hooks are imported, and so executed, even if `check` is true.
+    The source files of `python` hooks and of `customize` are imported, and so executed, even if `check` is true.
 
     Args:
         site: The configuration, or the path of its file.
@@ -166,7 +170,13 @@ def export(
         OtherImage: Your kustomization pins a different image, and `image` is false. Nothing was written.
         Unwritable: A file cannot be written. The files before it were written.
     """
-    site, root = as_site(site), Path(root)
+    return export_to(as_site(site), Path(root), check=check, image=image, only=only, is_cli=False)
+
+
+def export_to(  # noqa: PLR0913 - the flags of the command
+    site: Site, root: Path, *, check: bool, image: bool, only: str | None, is_cli: bool
+) -> Exported:
+    """See `export`. The CLI also raises OfAProgram, whereas a program may drop what it has added itself."""
     if only is not None and only not in pools(site):
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {', '.join(pools(site))}")
     patch_notes, validation, not_checked = check_patches(site, partial(_exported_patches, root), only)
@@ -175,8 +185,12 @@ def export(
             raise HandWritten(BUNDLE / name)
     hand_written = dict(_hand_written(site, root))
     texts = {path: text for path, text in (rendered(site) | starters(site)).items() if path not in hand_written}
+    if is_of_a_program(site):
+        texts[TEMPLATE_PATH] = HEADER + OF_A_PROGRAM + texts[TEMPLATE_PATH].removeprefix(HEADER)
     changes = (*_changes(root, texts), *_left_over(site, root, texts), *_pins(site, root, hand_written, image))
     changes = tuple(of_pool(changes, only)) if only else changes
+    if is_cli:
+        require_nothing_dropped(changes)
     gone = {change.path for change in changes if change.new is None}
     files = {path for folder in folders(site) for path in _files(root, folder)} | texts.keys()
     saved = tuple(change.against(_read_saved(root / change.path)) for change in changes)
@@ -185,7 +199,7 @@ def export(
     todos = tuple(_todos(site, hand_written, files - gone))
     notes = (*patch_notes, *_notes(site, hand_written), *_abandoned(site, root), *gate_notes(site, root, changes))
     templates = _hook_templates(site, texts)
-    notes += (*filter(None, [uncompiled_warning(site)]), *hook_notes(site, templates))
+    notes += (*filter(None, [uncompiled_warning(site)]), *hook_notes(site, templates), *removed_hooks(changes))
     placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, templates, hand_written))
     return Exported(
         tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)), tuple(not_checked)

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from guards.shared.naming import policy_name
+from guards.shared.text import did_you_mean
 from workflows.exporter.changes import Change
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
-from workflows.yamls.hints import did_you_mean
 
 _UNBOUND = {
     policy_name(""): "Enforce mode ends for {}. Once the binding is deleted, all held pools roll out at once.",

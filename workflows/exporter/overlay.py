@@ -19,6 +19,7 @@ from workflows.site.model import exportable
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import EARLIER_HEADER as EARLIER_HEADER
 from workflows.yamls.header import HEADER as HEADER
+from workflows.yamls.header import TEMPLATE_PATH
 
 ROOT = PurePosixPath("overlay/management")
 BUNDLE = PurePosixPath("overlay/install")
@@ -29,7 +30,7 @@ It is outside overlay/management, so that a GitOps tool that scans that folder d
 
 YOURS = "# Yours: `capi-rollout export` wrote it once, and from now on only says what it lacks.\n"
 
-TEMPLATE_FILE = "capi-rollout-workflowtemplate.yaml"
+TEMPLATE_FILE = TEMPLATE_PATH.name
 DRILL_FILE = "capi-rollout-drill-workflowtemplate.yaml"
 BACKSTOP_TEMPLATE_FILE = "capi-rollout-backstop-workflowtemplate.yaml"
 MONITORING_FILES = {

@@ -1,25 +1,27 @@
 """Run a hook's exported program on this machine, for the user's unit tests."""
 
 import base64
+import inspect
 import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from importlib.metadata import packages_distributions
 from pathlib import Path
 
 from guards.shared.hooks import Phase
+from guards.shared.text import described
 from workflows.manifests import step_image
 from workflows.manifests.hook_source import VARIABLE
 from workflows.manifests.hook_values import SAMPLES, is_always_empty
 from workflows.manifests.hooks import ENCODED, template_of
-from workflows.site import Site, SiteError
-from workflows.site.hook_levels import in_order
+from workflows.site import Hook, Site, SiteError
+from workflows.site.hook_levels import as_hook, in_order
 from workflows.site.model import as_site
 
 _START = "import runpy, sys; sys.modules.update(dict.fromkeys({hidden})); runpy.run_path('script', run_name='__main__')"
@@ -43,7 +45,7 @@ class HookResult:
 def run_hook(
     site: Site | str | os.PathLike[str],
     phase: str,
-    name: str,
+    name: str | Callable[..., object] | Hook,
     values: Mapping[str, str] | None = None,
     *,
     env: Mapping[str, str] | None = None,
@@ -55,6 +57,7 @@ def run_hook(
 
     Args:
         phase: The phase as in the config file, such as `beforeMachine`.
+        name: The name of a hook in the config, or a `@script` function or `Hook`, which need not be in it.
         values: Replaces sample values and entries of `with`. With `drill: true`, it may set `dry_run`.
         env: Further environment variables, such as a test's `KUBECONFIG`.
 
@@ -63,15 +66,14 @@ def run_hook(
         TimeoutExpired: The hook exceeded its `timeout`. This is the exception of `subprocess`.
     """
     site, given = as_site(site), dict(values or {})
-    known = {(each.value, hook.name): hook for each in Phase for hook in in_order(site, each)}
-    if (hook := known.get((phase, name))) is None:
-        raise SiteError(f"there is no {phase} hook {name}; the hooks: {', '.join(map(' '.join, known)) or 'none'}")
+    hook = _hook(site, phase, name)
+    name = hook.name
     settable = [*(each for each in hook.values if not is_always_empty(each, Phase(phase))), *hook.with_]
     for key, value in given.items():
         if key not in settable:
             raise SiteError(f"{phase} hook {name} never gets {key}; it gets {', '.join(settable)}")
         if not isinstance(value, str):
-            raise SiteError(f"{phase} hook {name} gets only strings; pass {key} as {str(value)!r}")
+            raise SiteError(f"{phase} hook {name} gets only strings; pass {key} as {described(str(value))}")
     constants = {key: given.pop(key, text) for key, text in hook.with_.items()}
     script = template_of(site, Phase(phase), hook.model_copy(update={"with_": constants})).get("script", {})
     variables = {each["name"]: each["value"] for each in script.get("env", []) if "value" in each}
@@ -97,6 +99,35 @@ def run_hook(
             timeout=hook.seconds,
         )
     return HookResult(done.returncode, done.stdout.removesuffix("\n"), done.stderr)
+
+
+def _hook(site: Site, phase: str, given: str | Callable[..., object] | Hook) -> Hook:
+    known = {(each.value, hook.name): hook for each in Phase for hook in in_order(site, each)}
+    if isinstance(given, str):
+        if (phase, given) not in known:
+            raise SiteError(f"there is no {phase} hook {given}; the hooks: {', '.join(map(' '.join, known)) or 'none'}")
+        return known[phase, given]
+    if phase not in set(Phase):
+        raise SiteError(f"phase is {described(phase)}, expected one of {', '.join(Phase)}")
+    # An entry of the config has the hook's `with` and its other settings.
+    entries = [hook for hook in in_order(site, Phase(phase)) if _runs(site, hook, given)]
+    if len(entries) > 1:
+        names = ", ".join(hook.name for hook in entries)
+        raise SiteError(f"the {phase} hooks {names} all run that function. Next: pass one of these names")
+    try:
+        return entries[0] if entries else as_hook(given)
+    except ValueError as error:
+        raise SiteError(f"run_hook: {error}") from error
+
+
+def _runs(site: Site, hook: Hook, function: object) -> bool:
+    if not isinstance(hook.python, str):
+        return hook.python is function
+    file, _, attribute = hook.python.rpartition(":")
+    code = getattr(inspect.unwrap(function), "__code__", None) if callable(function) else None
+    if code is None or code.co_name != attribute:
+        return False
+    return Path(code.co_filename).resolve() == (site.hook_files.folder / file).resolve()
 
 
 @cache

@@ -4,15 +4,16 @@ import os
 from collections.abc import Mapping
 from typing import TypeVar, cast
 
-from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate
+from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
 
+from guards.shared.text import described, did_you_mean
 from workflows import template
 from workflows.library.runs import target_of
 from workflows.manifests import backstop, isolated
 from workflows.manifests.metadata import Manifest
-from workflows.site import Site
+from workflows.site import Site, SiteError
 from workflows.site.model import as_site
-from workflows.submission.workflow import submission
+from workflows.submission.workflow import anonymous
 
 W = TypeVar("W", bound=Workflow)
 
@@ -20,9 +21,27 @@ W = TypeVar("W", bound=Workflow)
 def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTemplate:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new Hera object.
 
-    Its `templates` are `hera.workflows.models.Template` objects. You can modify them and add your own.
+    It has the content that `export` writes. To export a change to it, use `customize` in the config file.
     """
     return _load(WorkflowTemplate, template.build(site))
+
+
+def step(workflow_template: WorkflowTemplate, name: str) -> models.Template:
+    """Return the template of one step, for a `customize` function to change in place.
+
+    The names `preflight`, `control-plane`, `workers` and `report` are stable, and so is `rollout` for the entrypoint. A
+    hook's is `hook-PHASE-NAME`, such as `hook-before-machine-record`.
+
+    Raises:
+        SiteError: The WorkflowTemplate has no such step.
+    """
+    if not isinstance(workflow_template, WorkflowTemplate):
+        raise SiteError(f"workflow_template is {described(workflow_template)}, expected a Hera WorkflowTemplate")
+    found = {str(each.name): each for each in workflow_template.templates if isinstance(each, models.Template)}
+    if name not in found:
+        hint = did_you_mean(str(name), found) or f"; the steps: {', '.join(found)}"
+        raise SiteError(f"the WorkflowTemplate has no step {described(name)}{hint}")
+    return found[name]
 
 
 def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate, CronWorkflow]:
@@ -44,12 +63,13 @@ def hera_workflow(
 ) -> Workflow:
     """Return the Workflow for one run as a new Hera object, without contacting a server.
 
-    It refers to the installed WorkflowTemplate. The arguments are those of `submit`.
+    It refers to the installed WorkflowTemplate. The arguments are those of `submit`. To start a run from your own
+    Workflow, use `rollout`.
 
     Raises:
         RunError: The cluster is ambiguous, or a parameter is unknown or invalid.
     """
-    return _load(Workflow, submission(target_of(site, cluster, parameters, namespace)))
+    return _load(Workflow, anonymous(target_of(site, cluster, parameters, namespace)))
 
 
 def _load(kind: type[W], manifest: Manifest) -> W:

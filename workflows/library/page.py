@@ -1,4 +1,4 @@
-"""Generate the reference part of docs/python.md from the signatures and docstrings of the public names."""
+"""Generate docs/python-reference.md from the signatures and docstrings of the public names."""
 
 import ast
 import inspect
@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import is_dataclass
 from importlib import import_module
 from itertools import pairwise
+from operator import attrgetter
 from typing import Any
 
 MARKER = "<!-- Generated from the docstrings by `python -m workflows.reference`. Do not edit below this line. -->\n"
@@ -15,23 +16,31 @@ _WIDTH = 100
 
 
 def python_api(page: str) -> str:
-    """Return the text of docs/python.md with its API reference, the part after the MARKER comment, regenerated from
-    docstrings.
-    """
-    package = import_module("workflows")
-    public = {name: getattr(package, name) for name in package.__all__}
-    public |= {"Site.load": package.Site.load, "Site.with_hooks": package.Site.with_hooks}
-    public["Exported"] = import_module("workflows.exporter").Exported
-    names = sorted(public, key=lambda name: (_rank(name, public[name]), name))
-    return page[: page.index(MARKER)] + MARKER + "".join(f"\n{_entry(name, public[name])}\n" for name in names)
+    """Return the page with the part after the MARKER comment regenerated from docstrings."""
+    workflows, guards = import_module("workflows"), import_module("guards")
+    of_workflows = _public(workflows, "Site.load", "Site.with_hooks")
+    of_workflows["Exported"] = import_module("workflows.exporter").Exported
+    of_guards = _public(guards, "Cluster.connect", "Cluster.from_objects", "Cluster.machines", "Result.raise_if_failed")
+    text = page[: page.index(MARKER)] + MARKER
+    for package, public in (("workflows", of_workflows), ("guards", of_guards)):
+        text += f"\n## {package}\n"
+        for name in sorted(public, key=lambda name: (_rank(name, public), name)):
+            text += f"\n{_entry(name, public[name])}\n"
+    return text
 
 
-def _rank(name: str, value: Any) -> int:
-    """Return the sort key of an entry in the API reference: config classes and their methods first, then functions,
-    results and exceptions.
+def _public(package: Any, *methods: str) -> dict[str, Any]:
+    return {name: attrgetter(name)(package) for name in (*package.__all__, *methods)}
+
+
+def _rank(name: str, public: dict[str, Any]) -> int:
+    """Return the sort key of an entry: classes to build first, then functions, results and exceptions.
+
+    A method follows its class.
     """
+    value = public[name.partition(".")[0]]
     if not inspect.isclass(value):
-        return 0 if "." in name else 1
+        return 1
     return 3 if issubclass(value, Exception) else 2 if is_dataclass(value) else 0
 
 
@@ -54,12 +63,14 @@ def _signature(name: str, node: ast.FunctionDef) -> str:
     given = node.args
     defaults = [*[None] * (len(given.args) - len(given.defaults)), *given.defaults, *given.kw_defaults]
     arguments = [
-        _code(argument) + (f" = {_code(default)}" if default else "")
+        _code(argument) + (f" = {ast.unparse(default)}" if default else "")
         for argument, default in zip([*given.args, *given.kwonlyargs], defaults, strict=True)
         if argument.arg not in ("cls", "self")
     ]
     if given.kwonlyargs:
         arguments.insert(-len(given.kwonlyargs), "*")
+    if given.kwarg:
+        arguments.append(f"**{_code(given.kwarg)}")
     inner = ", ".join(arguments)
     if len(inner) > _WIDTH:
         inner = "".join(f"\n    {argument}," for argument in arguments) + "\n"
@@ -71,7 +82,7 @@ def _attributes(node: ast.ClassDef) -> Iterator[str]:
         if isinstance(member, ast.AnnAssign) and not _code(member.target).startswith("_"):
             text = f": {ast.literal_eval(below.value)}" if isinstance(below, ast.Expr) else ""
             yield f"- `{_code(member.target)}: {_code(member.annotation)}`{text}"
-        elif isinstance(member, ast.FunctionDef) and member.returns and not member.name.startswith("_"):
+        elif isinstance(member, ast.FunctionDef) and member.returns and member.decorator_list:  # a property
             yield f"- `{member.name}: {_code(member.returns)}`: {ast.get_docstring(member)}"
 
 

@@ -1,7 +1,6 @@
 """Connect a cluster, submit a run and wait for it from Python. Nothing here prints."""
 
 import os
-import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
@@ -10,12 +9,15 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from guards.exits import Exit
+from guards.flags import BadInput
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import KubeError, NotConfigured
-from guards.parameters import ASKED
+from guards.library.results import Finding, public_findings
+from guards.parameters import as_texts
 from guards.runner.follower import Unfinished
+from guards.shared.text import described, in_python_terms
 from workflows.connect.request import Request
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
@@ -23,18 +25,11 @@ from workflows.submission import workflow
 from workflows.submission.backend import Backend, argo_server
 from workflows.terminal.problem import Problem
 from workflows.terminal.target import ARGO_NAMESPACE, Hints, Target, checked, resolve
-from workflows.yamls.hints import did_you_mean
 
 if TYPE_CHECKING:
     from hera.workflows import WorkflowsService
 
 _HINTS = Hints('pass cluster="{}"', "correct the arguments")
-_FLAGS = {
-    r"(^|pass |check )--(context|kubeconfig)( NAME| FILE)?": r"\1\2",
-    r"pass -n$": "pass namespace",
-    r" \(--[a-z-]+\):": ":",
-}
-"""Regex replacements that turn the CLI flags in shared error messages into Python argument names."""
 
 
 class RunError(Exception):
@@ -84,6 +79,8 @@ class RunResult:
     """The run's status message."""
     pause_commands: tuple[str, ...] = ()
     """Shell commands that pause the rollout, if the run recommends that."""
+    findings: tuple[Finding, ...] = field(default=(), compare=False)
+    """The causes of a failure, each a `guards.Finding`. Empty if the run succeeded."""
 
     @property
     def succeeded(self) -> bool:
@@ -157,6 +154,8 @@ def wait(  # noqa: PLR0913
         RunError: The arguments are invalid, or the Workflow cannot be read.
     """
     limit = limit_of(timeout)
+    if not isinstance(run, Run | str):
+        raise RunError(f"run is {described(run)}, expected the result of submit or the name of a Workflow")
     if isinstance(run, Run) and (namespace or kubeconfig or context or service):
         raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
     if isinstance(run, Run) and run.dry_run:
@@ -172,7 +171,7 @@ def wait(  # noqa: PLR0913
                 end = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), limit)
     if isinstance(end, Unfinished):
         raise StillRunning(end.sentence, end.exit)
-    return RunResult(int(end.exit), end.reason, end.commands)
+    return RunResult(int(end.exit), end.reason, end.commands, public_findings(end))
 
 
 def connect_cluster(  # noqa: PLR0913 - the flags of the command
@@ -188,7 +187,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
 ) -> list[str]:
     """Do what `capi-rollout connect` does with the same flags, and return its changes and warnings.
 
-    Use it if your program adds hooks with `workload_rules`: the command would not know them, and remove their accounts.
+    Use it if your program adds hooks with `workload_rules`: the command does not know their accounts.
 
     Raises:
         RunError: It failed, or needs `yes` for a right that amounts to admin or to replace a hand-made kubeconfig.
@@ -216,25 +215,26 @@ def target_of(
     namespace: str | None,
 ) -> Target:
     """Return the namespace and parameters of the run to submit. Raise RunError if an argument is invalid."""
-    if not isinstance(parameters, Mapping | None):
-        raise RunError(f"parameters is {parameters!r}, expected a mapping of names to values")
-    known = [knob.name for knob in ASKED]
+    if not isinstance(cluster, str | None):
+        raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
     given = {} if cluster is None else {"clusterName": cluster}
-    for name, value in (parameters or {}).items():
-        if name not in known:
-            raise RunError(f"unknown parameter {name!r}{did_you_mean(name, known)}")
-        if not isinstance(value, str | int):
-            raise RunError(f"parameter {name} is {value!r}, expected a str, an int or a bool")
-        text = str(value).lower() if isinstance(value, bool) else str(value)
+    for name, text in texts_of(parameters).items():
         if given.setdefault(name, text) != text:
             raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")
     with public_errors():
         return resolve(as_site(site), namespace, given, _HINTS)
 
 
+def texts_of(parameters: Mapping[str, str | int | bool] | None) -> dict[str, str]:
+    try:
+        return as_texts(parameters)
+    except ValueError as error:
+        raise RunError(str(error)) from error
+
+
 def limit_of(timeout: float | timedelta | None) -> timedelta | None:
     if not isinstance(timeout, int | float | timedelta | None):
-        raise RunError(f"timeout is {timeout!r}, expected seconds or a timedelta")
+        raise RunError(f"timeout is {described(timeout)}, expected seconds or a timedelta")
     return timeout if timeout is None or isinstance(timeout, timedelta) else timedelta(seconds=timeout)
 
 
@@ -262,8 +262,5 @@ def public_errors() -> Iterator[None]:
         raise MaybeSubmitted(str(error), error.exit) from error
     except SiteError as error:
         raise RunError(str(error)) from error
-    except (Problem, KubeError) as error:
-        message = str(error)
-        for flag, argument in _FLAGS.items():
-            message = re.sub(flag, argument, message)
-        raise RunError(message, error.exit) from error
+    except (Problem, KubeError, BadInput) as error:
+        raise RunError(in_python_terms(str(error)), error.exit) from error

@@ -9,6 +9,7 @@ from enum import StrEnum
 from guards.core.verdict import Result
 from guards.kube.argo import suspensions
 from guards.kube.argo.history import replaced, updated
+from guards.kube.argo.mutex import awaited_holder
 from guards.kube.argo.nodes import STEPS, nodes_by_id, nodes_of, read_steps
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.rounds import PHASES
@@ -16,10 +17,10 @@ from guards.kube.argo.workflow import is_suspended
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
 from guards.runner.follower import REPORT, result_of
+from guards.shared.naming import SUBMITTED_BY
 from guards.shared.semaphore import QUEUE, QUEUES
 from guards.shared.stages import CONCLUDE
 from guards.shared.text import printable
-from workflows.terminal.person import SUBMITTED_BY
 
 STARTING = ("ContainerCreating", "PodInitializing")
 """Pod waiting reasons that are normal for a second or two while a step starts."""
@@ -89,6 +90,8 @@ class Run:
     """The IDs of the approvals that operators have given."""
     judged_at: datetime | None = None
     """When the run's last step ended, or else began. None if it has no step."""
+    behind: str = ""
+    """The Workflow that holds the mutex for which this run waits, as NAMESPACE/NAME. Empty if it does not wait."""
 
     @property
     def live(self) -> bool:
@@ -148,6 +151,7 @@ def read_run(workflow: Object) -> Run:
         cannot_start=bool(essential),
         approved=frozenset() if result else suspensions.approved(workflow),
         judged_at=max(filter(None, (instant(each.node, key) for each in steps for key in _TIMES)), default=None),
+        behind=awaited_holder(workflow, given.get("clusterNamespace", ""), given.get("clusterName", "")),
     )
 
 

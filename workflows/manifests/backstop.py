@@ -93,6 +93,8 @@ def _inputs(site: Site, namespaces: Sequence[str]) -> list[Parameter]:
     kinds = [f"{each}/{adapter.kind}" for each in namespaces for adapter in site.adapters_in(each)]
     if set(kinds) != {f"{each}/{TALOS_CONTROL_PLANE}" for each in namespaces}:
         values["controlPlanes"] = ",".join(dict.fromkeys(kinds))
+    if skipped := [f"{each}/{name}" for each in namespaces for name in site.untriggered_in(each)]:
+        values["skipClusters"] = ",".join(skipped)
     if site.argo.instance_id:
         values["instanceId"] = site.argo.instance_id
     return [Parameter(name=name, value=value) for name, value in values.items()]

@@ -92,6 +92,8 @@ _IN_WATCH_MODE = _OF_TEMPLATES | {
     "report": "The exit handler, also after a failure or `argo stop`. Notifies, and sets the result.",
 }
 
+_ADDED = "Added by the config file's `customize` function."
+
 _ODDITIES = {
     '"default": "e30="': "e30= is base64 of {}. If preflight gives no list of hooks, `trials` gets that and fails.",
     "parameter-is-required": "The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.",
@@ -113,7 +115,12 @@ def _of_template(name: str, known: dict[str, str]) -> str:
             return f"The {phase} hook {name.removeprefix(start)}."
         if name.startswith(start := f"{TRY}-{phase.template}-"):
             return f"The trial of the {phase} hook {name.removeprefix(start)}."
-    return known[name.rstrip("0123456789").removesuffix("-")]  # numbered templates share one
+    return known.get(name.rstrip("0123456789").removesuffix("-"), _ADDED)  # numbered templates share one
+
+
+def is_generated(name: str) -> bool:
+    """Return whether some config generates a template of this name."""
+    return _of_template(name, _OF_TEMPLATES) != _ADDED
 
 
 def legend(manifest: Manifest) -> list[str]:

@@ -1,30 +1,24 @@
-"""Import a `python` hook and build its Argo template. No other module executes the user's code."""
+"""Build the Argo template of a `python` hook."""
 
 import inspect
-import linecache
 import re
-import sys
-import traceback
-from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stdout
+from collections.abc import Callable
 from copy import copy
 from pathlib import Path
-from threading import RLock
-from types import ModuleType
-from typing import Any
+from typing import Annotated, Any, get_args, get_origin
 
 from hera.shared import global_config
-from hera.workflows import InlineScriptConstructor, RunnerScriptConstructor, Script, models
+from hera.workflows import Artifact, InlineScriptConstructor, Parameter, RunnerScriptConstructor, Script, models
+from hera.workflows.io._io_mixins import InputMixin, OutputMixin
 
 from workflows.manifests.hook_imports import require_importable
-from workflows.manifests.hook_source import Unusable, program
+from workflows.manifests.hook_source import Unusable, evaluated, program
 from workflows.manifests.isolated import isolated
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.user_code import UserFiles
 from workflows.site.hooks import Hook
-from workflows.yamls.hints import did_you_mean
 
-_IMPORTING = RLock()
-
+_NO_RUNNER = "a hook does not use Hera's runner, which needs Hera and the hook's file in the image"
 _AS_DOCUMENTED = re.compile(r"/guards:\d+\.\d+\.\d+(@|$)")
 """The step image under the name and tag that the installation guide gives it."""
 
@@ -36,8 +30,7 @@ class Loader:
     """
 
     def __init__(self, folder: Path, image: str) -> None:
-        self._folder, self._image = folder, image
-        self._modules: dict[Path, ModuleType] = {}
+        self._files, self._image = UserFiles(folder, image), image
 
     @isolated
     def load(self, hook: Hook) -> tuple[Manifest, Any]:
@@ -46,12 +39,19 @@ class Loader:
         The second value is None if the hook is not a Python function.
         """
         from_file = isinstance(hook.python, str)
-        found = _unwrapped(self._attribute(hook.python) if from_file else hook.python)
+        found = _unwrapped(self._files.attribute(hook.python) if from_file else hook.python)
         if not (isinstance(found, Script) and callable(found.source)):
             return self._importable(_built(found), names_image=False), None
         function, script = found.source, copy(found)
-        script.source = program(function, hook.with_, hook.values)
-        if isinstance(script.constructor, RunnerScriptConstructor):
+        is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
+        try:
+            _require_plain_signature(function)
+            script.source = program(function, hook.with_, hook.values)
+        except Unusable as error:
+            if is_for_runner:
+                raise Unusable(f"{_NO_RUNNER}; {error.cause}", error.advice) from error
+            raise
+        if is_for_runner:
             script.args = None
         script.constructor = InlineScriptConstructor()
         if not from_file and _has_default_image(found):
@@ -63,71 +63,6 @@ class Loader:
         is_default = template.get("script", {}).get("image") == self._image and not names_image
         require_importable(template, in_step_image=is_default and bool(_AS_DOCUMENTED.search(self._image)))
         return template
-
-    def _attribute(self, location: str) -> Any:
-        file, _, name = location.rpartition(":")
-        path = (self._folder / file).absolute()
-        if path not in self._modules:
-            self._modules[path] = _imported(path, self._image)
-        known = vars(self._modules[path])
-        if name not in known:
-            hint = did_you_mean(name, list(known))
-            raise Unusable(f"{file} defines no {name}{hint}".rstrip("?"), "correct the name after the colon")
-        return known[name]
-
-
-def _imported(path: Path, image: str) -> ModuleType:
-    try:
-        source = path.read_bytes()
-    except OSError as error:
-        advice = "correct the path, which is relative to the config file"
-        raise Unusable(f"{path} cannot be read ({error.strerror})", advice) from error
-    module = ModuleType(f"capi_rollout_hook_{path.stem}")
-    module.__file__ = str(path)
-    linecache.cache.pop(str(path), None)
-    try:
-        with _IMPORTING, _fresh_hera(image), _as_a_script(module, path.parent), redirect_stdout(sys.stderr):
-            exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102 - leaves no __pycache__
-    except (Exception, SystemExit) as error:
-        lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(path)]
-        where = f"{path}:{lines[-1]}" if lines else path
-        advice = "fix the file; imports that only the pod needs belong inside the function"
-        if isinstance(error, ImportError):
-            advice += ", with @script(image=...) if the step image lacks them"
-        if isinstance(error, TypeError) and str(error).startswith("script() takes 0 positional"):
-            raise Unusable(f"{where} has @script without parentheses", "write @script()") from error
-        raise Unusable(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
-    return module
-
-
-@contextmanager
-def _fresh_hera(image: str) -> Iterator[None]:
-    """Give a hook file a fresh Hera `global_config` while it is imported, and restore the caller's afterwards."""
-    before = vars(global_config)
-    global_config.__dict__ = vars(type(global_config)())
-    global_config.image = image
-    try:
-        yield
-    finally:
-        global_config.__dict__ = before
-
-
-@contextmanager
-def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
-    """Let the hook file import sibling modules, and unload them afterwards, because another folder may use the same
-    names.
-    """
-    path, loaded, no_bytecode = list(sys.path), set(sys.modules), sys.dont_write_bytecode
-    sys.path.insert(0, str(folder))
-    sys.modules[module.__name__], sys.dont_write_bytecode = module, True
-    try:
-        yield
-    finally:
-        sys.path[:], sys.dont_write_bytecode = path, no_bytecode
-        for name in set(sys.modules) - loaded:
-            file = Path(getattr(sys.modules[name], "__file__", None) or "")
-            if file.parent == folder or file.is_relative_to(folder / name.partition(".")[0]):
-                del sys.modules[name]
 
 
 def _unwrapped(found: Any) -> Any:
@@ -141,6 +76,23 @@ def _unwrapped(found: Any) -> Any:
     if (script := next((each for each in cells if isinstance(each, Script)), None)) is None:
         raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
     return script
+
+
+def _require_plain_signature(function: Callable[..., Any]) -> None:
+    """Raise Unusable for an annotation that only Hera's runner would act on, and that would silently do nothing."""
+    advice = "use plain `str` parameters that are named after the run's values, and return the result"
+    function = inspect.unwrap(function)
+    for name, written in inspect.get_annotations(function).items():
+        annotation = evaluated(written, function.__globals__)
+        what = "its return value" if name == "return" else f"its parameter {name}"
+        if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
+            raise Unusable(f"{what} is a Hera Input or Output", advice)
+        marks = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
+        for mark in marks:
+            if isinstance(mark, Artifact):
+                raise Unusable(f"{what} is annotated as an Artifact, which would not be read or written", advice)
+            if isinstance(mark, Parameter) and name != "return" and (mark.output or mark.name not in (None, name)):
+                raise Unusable(f"{what} is annotated as the Parameter {mark.name}, which it would not get", advice)
 
 
 def _has_default_image(script: Script) -> bool:

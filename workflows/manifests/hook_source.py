@@ -15,7 +15,7 @@ from types import CodeType, NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
 from guards.shared.hooks import DRY_RUN, VALUES
-from workflows.yamls.hints import did_you_mean
+from guards.shared.text import did_you_mean
 
 VARIABLE = "ROLLOUT_VALUES"
 """The environment variable that passes a hook its input values (machine, pool and so on) as base64-encoded JSON."""
@@ -54,10 +54,11 @@ The value catches `prepard` (for `prepared`), but allows names such as `rook_nam
 
 
 class Unusable(Exception):
-    """A hook cannot be converted to an Argo template."""
+    """The user's code cannot be exported."""
 
     def __init__(self, cause: str, advice: str) -> None:
         super().__init__(f"{cause}. Nothing was written. Next: {advice}")
+        self.cause, self.advice = cause, advice
 
 
 def require_known(parameters: Mapping[str, bool], constants: Collection[str], values: Collection[str] = VALUES) -> None:
@@ -171,11 +172,17 @@ def _arguments(function: Callable[..., Any], constants: Mapping[str, str], value
             yield f"{name}={text!a}" if name in parameters else f"**{{{name!a}: {text!a}}}"
 
 
+def evaluated(annotation: Any, names: dict[str, Any]) -> Any:
+    """Return the value of an annotation that is quoted, or postponed by a __future__ import, if it has one."""
+    if isinstance(annotation, str):
+        with suppress(Exception):
+            return eval(annotation, dict(names))  # noqa: S307 - the file has been executed already
+    return annotation
+
+
 def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
     """Return whether a type annotation is absent, `str`, an optional `str`, `Any` or `object`."""
-    if isinstance(annotation, str):  # quoted, or postponed by a __future__ import
-        with suppress(Exception):
-            annotation = eval(annotation, dict(names))  # noqa: S307 - the file has been executed already
+    annotation = evaluated(annotation, names)
     if get_origin(annotation) is Annotated:
         return _is_text(get_args(annotation)[0], names)
     if get_origin(annotation) in (Union, UnionType):

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from guards.kube.fields import items
 from guards.shared.hooks import CALL
+from guards.shared.text import did_you_mean
 from workflows.manifests.hook_source import Unusable
 from workflows.manifests.metadata import Manifest
 from workflows.site.hooks import Hook
-from workflows.yamls.hints import did_you_mean
 
 _TAG = re.compile(r"\{\{ *(.*?) *\}\}")
 _INPUT = re.compile(r"inputs\.parameters\.([\w-]+)")

@@ -40,7 +40,8 @@ def display_name(title: str) -> dict[str, str]:
 
 @dataclass(kw_only=True)
 class Script(hera.Script):
-    title: str = ""
+    title: str | None = ""
+    """The display name of its nodes. Empty for the template's name, and None for that of the calling step."""
 
 
 class Step(hera.Step): ...

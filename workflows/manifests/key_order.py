@@ -20,6 +20,23 @@ def in_reading_order(template: Manifest) -> Manifest:
     return {**names_first(template), "spec": {**spec, "templates": templates}}
 
 
+def in_order_of(model: Any, part: Any) -> Any:
+    """Return a changed manifest with its keys in the order of `model`, so that a diff shows only the change."""
+    if isinstance(part, dict) and isinstance(model, dict):
+        return {key: in_order_of(model.get(key), part[key]) for key in {**model, **part} if key in part}
+    if isinstance(part, list) and isinstance(model, list):
+        return [in_order_of(_counterpart(item, model), item) for item in part]
+    return names_first(part)
+
+
+def _counterpart(item: Any, model: list[Any]) -> Any:
+    """Return the item of `model` that is equal, or else has the same name. None if the item is new."""
+    if item in model:
+        return model[model.index(item)]
+    name = item.get("name") if isinstance(item, dict) else None
+    return next((each for each in model if name and isinstance(each, dict) and each.get("name") == name), None)
+
+
 def _reached(names: Iterable[str], left: dict[str, Manifest]) -> Iterator[str]:
     """Take these templates from `left` and yield their names, each followed by those that it is the first to call."""
     for name in names:

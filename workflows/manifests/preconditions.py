@@ -38,7 +38,7 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield (namespace or CLUSTER_WIDE, RBAC rule) for each permission that the enabled precondition probes need for
     this cluster.
     """
-    yield from ((cluster.namespace, rule) for rule in _templates(site, cluster))
+    yield from ((cluster.namespace, rule) for rule in of_templates(site, cluster))
     if site.preconditions.hosts:
         yield from _hosts(cluster)
     if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
@@ -48,7 +48,7 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
         yield CLUSTER_WIDE, Rule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), ("get",), (TALOS_PROVIDER_NAME,))
 
 
-def _templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
+def of_templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
     """Yield the RBAC rules for listing a cluster's bootstrap and infrastructure templates, which all preconditions
     need.
 

@@ -12,17 +12,21 @@ from guards.kube.access import (
     CAUSE_RULES,
     DRILL_RULES,
     EVENT_SOURCE_VERBS,
+    GUARDS_RULES,
     HOOK_RULES,
+    LEASE,
     ROLLOUT_PERMIT,
     RUN_RULES,
     SENSOR_RULES,
+    SUBMITTER_RULES,
     Rule,
     cluster_rules,
     read_only,
     rules_for,
 )
-from guards.shared.naming import attention_lease_name, lease_name, permit_name
-from workflows.manifests import checks, preconditions, talosctl
+from guards.kube.argo.applied import CONFIG_MAP
+from guards.shared.naming import GUARDS, SUBMITTER, attention_lease_name, lease_name, permit_name, settings_name
+from workflows.manifests import checks, preconditions, settings, talosctl
 from workflows.manifests.metadata import (
     BACKSTOP,
     DRILLER,
@@ -65,7 +69,8 @@ def build(site: Site) -> list[Manifest]:
 
 def users_accounts(site: Site) -> tuple[str, ...]:
     """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
-    return tuple(account for account in site.hook_accounts if account != HOOK_ACCOUNT)
+    generated = (HOOK_ACCOUNT, GUARDS) if "guards" in site.service_accounts else (HOOK_ACCOUNT,)
+    return tuple(account for account in site.hook_accounts if account not in generated)
 
 
 Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
@@ -117,6 +122,33 @@ def grants(site: Site) -> Iterator[Grant]:
         yield SENSOR, site.argo.namespace, SENSOR_RULES, (SENSOR,)
     if site.backstop:
         yield f"{BACKSTOP}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP,)
+    if "submitter" in site.service_accounts:
+        yield SUBMITTER, site.argo.namespace, SUBMITTER_RULES, (SUBMITTER,)
+    if "guards" in site.service_accounts:
+        yield from _of_the_guards(site)
+
+
+def _of_the_guards(site: Site) -> Iterator[Grant]:
+    """Yield the Roles of the account for the public guards. Its only write is the task result that every pod needs."""
+    yield f"{GUARDS}-run", site.argo.namespace, GUARDS_RULES, (GUARDS,)
+    if settings.are_separate(site):
+        for name, clusters in numbered(f"{GUARDS}-settings", batches(site.clusters, CLUSTERS_PER_ROLE)):
+            names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
+            yield name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), (GUARDS,)
+    for namespace in site.namespaces:
+        machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
+        providers = tuple(kind for adapter in site.adapters_in(namespace) for kind in adapter.granted)
+        polled = read_only(cluster_rules(machines, (), providers=providers))
+        for name, clusters in numbered(GUARDS, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+            rules = list(polled)
+            leases = tuple(lease_name(cluster.name) for cluster in clusters)
+            rules.append(Rule(LEASE.group, (LEASE.plural,), ("get",), leases))
+            enforced = [cluster for cluster in clusters if site.enforces(cluster)]
+            if permits := tuple(permit_name(cluster.name) for cluster in enforced):
+                rules.append(Rule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), ("get",), permits))
+            if site.preconditions.references:
+                rules += (rule for cluster in enforced for rule in preconditions.of_templates(site, cluster))
+            yield name, namespace, tuple(dict.fromkeys(rules)), (GUARDS,)
 
 
 def _role_and_binding(

@@ -74,8 +74,9 @@ class _Verb(ScriptConstructor):
         return "{{inputs.parameters}}"
 
     def transform_template_post_build(self, instance: HeraScript, template: models.Template) -> models.Template:
-        # Without a name, the exit handler would be shown as `<workflow>.onExit`.
-        template.annotations = display_name(getattr(instance, "title", "") or str(instance.name))
+        title = getattr(instance, "title", "")
+        if title is not None:  # without a name, the exit handler would be shown as `<workflow>.onExit`
+            template.annotations = display_name(title or str(instance.name))
         return template
 
 

@@ -55,7 +55,7 @@ def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insi
     `scopes` says whether the commit changes the control plane, the workers or both.
     """
     submit = cli_hint("submit", cluster, namespace or "")
-    impact = "The control plane goes first. Its change triggers a run; if events are disabled, submit one."
+    impact = "The control plane goes first. Its change triggers a run; if the trigger is off, submit one."
     held = "machine"
     if Scope.CONTROL_PLANE not in scopes:
         held = "worker"  # the commit may also change an unsupported control plane, which is not gated

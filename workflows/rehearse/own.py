@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
+from guards.shared.text import did_you_mean
 from guards.simulator.catalogue import FAULTS
 from guards.simulator.fault import Fault, Stage, newcomer
 from guards.simulator.scenarios import SCENARIOS
@@ -11,7 +12,6 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import COMMUNITY, SIDEROLABS
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
 from workflows.rehearse.play import Play, acts, flags, run_parameters, scenario_play
-from workflows.yamls.hints import did_you_mean
 
 EXAMPLE = Blueprint(
     cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)

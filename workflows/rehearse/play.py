@@ -14,14 +14,13 @@ from guards.exits import Exit
 from guards.kube.argo.suspensions import node_for
 from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import SCOPES, Parameters
-from guards.shared.text import printable
+from guards.shared.text import did_you_mean, printable
 from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
 from workflows.rehearse.rehearsal import Line, Rehearsal, Worst
 from workflows.rehearse.slots import Film
-from workflows.yamls.hints import did_you_mean
 
 RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
 """The simulated Workflow's name, namespace and UID.

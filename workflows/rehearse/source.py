@@ -7,13 +7,13 @@ from pathlib import Path
 from guards.exits import Exit
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER
+from guards.shared.text import did_you_mean
 from workflows.rehearse import blueprint, live
 from workflows.rehearse.blueprint import Blueprint
 from workflows.rehearse.own import EXAMPLE
 from workflows.site import Site
 from workflows.terminal.console import Problem, say
 from workflows.terminal.options import SITE, Target, Which, load_site
-from workflows.yamls.hints import did_you_mean
 
 NEXT = "Next: add --from-cluster"
 

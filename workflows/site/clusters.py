@@ -281,6 +281,10 @@ class Cluster(Part):
     """Overrides the top-level `enforce` for this cluster."""
     protect: Protect | None = None
     """Overrides the top-level `protect` for this cluster."""
+    trigger: bool = True
+    """Enforce mode: if false, neither Argo Events nor the backstop starts a run for this cluster. Every change is then
+    held until you, or a Workflow of yours, submit one.
+    """
     windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
     """Maintenance windows for this cluster's runs, replacing the top-level `windows`.
 

@@ -28,6 +28,12 @@ def require_enforce(site: Any) -> None:
         for key in KEYS
         if (value := getattr(part, key, None))
     ]
+    for index, cluster in enumerate(site.clusters):
+        if not cluster.trigger and not site.enforces(cluster):  # it would roll out all the same, but unwatched
+            cause = {"error": ValueError(_error(f"cluster {cluster.name}"))}
+            errors.append(
+                InitErrorDetails(type="value_error", loc=("clusters", index, "trigger"), input=False, ctx=cause)
+            )
     if errors:
         raise ValidationError.from_exception_data("Site", errors)
 

@@ -13,6 +13,7 @@ from pydantic_core import InitErrorDetails
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.hooks import Phase
+from guards.shared.text import described
 from workflows.site.clusters import Cluster, ControlPlane, Pool
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.storage import entries_of
@@ -149,7 +150,7 @@ def as_hook(given: Any) -> Hook:
         return given
     name = getattr(given, "__name__", None) or getattr(given, "name", None)
     if not isinstance(name, str):
-        raise ValueError(f"{given!r} has no name; pass Hook(name=..., python=...)")
+        raise ValueError(f"{described(given)} has no name; pass Hook(name=..., python=...)")
     return Hook(name=name.replace("_", "-").strip("-").lower(), python=given)
 
 
@@ -163,7 +164,7 @@ def changes(site: Any, hooks: Hooks, cluster: str | None, pool: str | None) -> d
     found = [each for each in site.clusters if cluster in (None, each.name, f"{each.namespace}/{each.name}")]
     if len(found) != 1:
         known = ", ".join(f"{each.namespace}/{each.name}" for each in site.clusters)
-        raise ValueError(f"cluster is {cluster!r}, expected one of {known}")
+        raise ValueError(f"cluster is {described(cluster)}, expected one of {known}")
     if pool == Scope.CONTROL_PLANE and not (found[0].control_plane or site.adapter_of(found[0])):
         raise ValueError(f"cluster {found[0].name} has controlPlaneProvider: other, so only its workers have hooks")
     changed = Cluster.model_validate(dict(found[0]) | _of_cluster(found[0], hooks, pool))
@@ -183,7 +184,7 @@ def _of_cluster(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, A
         return {"control_plane": extended(control_plane)}
     known = ", ".join(pool.name for _, _, pool in _pools(cluster)) or "none"
     raise ValueError(
-        f"cluster {cluster.name} lists no pool {name!r}; its pools: {known}. "
+        f"cluster {cluster.name} lists no pool {described(name)}; its pools: {known}. "
         f"Add a MachineDeployment to its `workers` as {{name: {name}}}; the control plane is {Scope.CONTROL_PLANE}"
     )
 

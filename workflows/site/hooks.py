@@ -12,15 +12,16 @@ from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
 
 from guards.shared.durations import parse_duration
 from guards.shared.hooks import DRY_RUN, VALUES, Phase
+from guards.shared.text import described, did_you_mean
 from workflows.site.forms import FORMS, LOCATION, NOT_BLANK, Duration, Name, Part
 from workflows.site.pods import ObjectName
 from workflows.site.workload_rules import WorkloadRule
-from workflows.yamls.hints import did_you_mean
 
 HOOK_ACCOUNT = "capi-rollout-hook"
 """The default ServiceAccount of hooks. It may only write Argo's task results."""
 RESERVED_ACCOUNTS = frozenset(
-    f"capi-rollout-{name}" for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill")
+    f"capi-rollout-{name}"
+    for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill", "submitter")
 )
 """The orchestrator's own ServiceAccounts. Hooks must not use them, because most can write permits or start a run."""
 LONGEST_NAME = 40
@@ -35,7 +36,7 @@ def _short(name: str) -> str:
 
 def _code(given: Any) -> Any:
     if isinstance(given, dict | list | int | float) or (isinstance(given, str) and not re.fullmatch(LOCATION, given)):
-        raise ValueError(f"seen {given!r}, expected {FORMS[LOCATION]}")
+        raise ValueError(f"seen {described(given)}, expected {FORMS[LOCATION]}")
     return given
 
 
@@ -124,7 +125,7 @@ class Hook(Part):
     python: Annotated[Any, AfterValidator(_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
     """A hook written in Python, as `FILE:ATTRIBUTE` of a Hera `@script` function or template.
 
-    The path is relative to the config file. Only `export` imports the file, including `export --check`. Set exactly one
+    The path is relative to the config file. `export` imports the file, also with `--check`. Set exactly one
     of `python`, `container` and `templateRef`.
     """
     container: HookContainer | None = None

@@ -1,6 +1,6 @@
 """The top-level keys of `rollout.yaml`. Attribute docstrings become the schema and the reference page."""
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -11,7 +11,7 @@ from guards.parameters import Notify
 from workflows.site.canary import Approval, Soak
 from workflows.site.checks import Checks
 from workflows.site.clusters import OF_RUNS, Cluster, OptionalNotification, Protect, WindowText
-from workflows.site.forms import ENCRYPTED, USER_NAME, Part, Provider, ServiceAccount
+from workflows.site.forms import ENCRYPTED, LOCATION, USER_NAME, Part, Provider, ServiceAccount
 from workflows.site.hooks import Hooks
 from workflows.site.installation import Argo, Events, Image, Remediation, SyncPeriod
 from workflows.site.pods import PodTemplate
@@ -97,6 +97,14 @@ class SiteKeys(Part):
     """
     backstop: bool = False
     """Generate a periodic resync: a CronWorkflow that starts a run if its trigger event was lost."""
+    service_accounts: tuple[Literal["submitter", "guards"], ...] = Field(default=(), strict=False)
+    """ServiceAccounts to generate for your own Workflows: `submitter` for a `rollout()` step, and `guards` for a script
+    that calls `guards`. See docs/python.md#serviceaccounts.
+    """
+    customize: Annotated[str, Field(pattern=LOCATION)] | None = None
+    """A Python function that changes the WorkflowTemplate before it is exported, as `FILE.py:NAME`, relative to this
+    file. See docs/python.md#change-the-exported-template.
+    """
     monitoring: bool = False
     """Generate Prometheus Operator alerts and a Grafana dashboard."""
     secrets: tuple[Annotated[str, Field(pattern=ENCRYPTED)], ...] = Field(default=(), strict=False)
@@ -165,6 +173,10 @@ class SiteKeys(Part):
     def has_trigger(self) -> bool:
         """Whether an EventSource and a Sensor are exported."""
         return self.events.enabled and any(map(self.adapter_of, self.clusters))
+
+    def untriggered_in(self, namespace: str) -> tuple[str, ...]:
+        """Return the names of the namespace's clusters for which neither the Sensor nor the backstop starts a run."""
+        return tuple(cluster.name for cluster in self.clusters_in(namespace) if not cluster.trigger)
 
     def infrastructure_in(self, namespace: str) -> tuple[Kind, ...]:
         """Kinds of infrastructure machines of the clusters in one namespace."""

@@ -3,7 +3,7 @@
 import json
 import os
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 
@@ -11,6 +11,7 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
 from guards.shared.canary import parse_canary
 from guards.shared.hooks import Phase
+from guards.shared.text import described
 from workflows.site.check_mistakes import lost_negations
 from workflows.site.checks import FOR_EXPORT, checks_of, require_valid_checks
 from workflows.site.cluster_parameters import asked_parameters, canary_of, own_parameters
@@ -31,12 +32,20 @@ from workflows.site.storage_expansion import storage_hooks
 from workflows.yamls.mistakes import mistakes
 
 
+@dataclass(frozen=True)
+class _AsLoaded:
+    """The keys as the config file has them. They take no part in comparing two Sites."""
+
+    keys: dict[str, object] | None = field(default=None, compare=False)
+
+
 class Site(SiteKeys):
     """The validated configuration of one installation. Read it from rollout.yaml with `Site.load`."""
 
     _patch_sources: PatchSources = PrivateAttr(default_factory=PatchSources)
     _hook_files: HookFiles = PrivateAttr(default_factory=HookFiles)
     _export_error: str = PrivateAttr(default="")
+    _as_loaded: _AsLoaded = PrivateAttr(default_factory=_AsLoaded)
 
     @model_validator(mode="after")
     def _some_and_no_twins(self) -> "Site":
@@ -82,8 +91,8 @@ class Site(SiteKeys):
         function or a Hera template; the last two give the hook their own name. Added hooks run after those already set
         at the same level (top level, cluster or pool).
 
-        CLI commands read only `rollout.yaml`, so `capi-rollout export` would remove these hooks. Export from your
-        program.
+        CLI commands read only `rollout.yaml`. After your program has exported these hooks, `capi-rollout export`
+        refuses to remove them.
 
         Args:
             cluster: `NAME` or `NAMESPACE/NAME`. Default: all enforced clusters.
@@ -95,7 +104,7 @@ class Site(SiteKeys):
         given = dict(zip(Phase, (before_rollout, before_machine, after_machine, after_rollout), strict=True))
         try:
             if wrong := [each for each in given.values() if not isinstance(each, list | tuple)]:
-                raise ValueError(f"seen {wrong[0]!r}, expected a list of hooks")
+                raise ValueError(f"seen {described(wrong[0])}, expected a list of hooks")
             hooks = Hooks.model_validate(
                 {phase.value: tuple(map(as_hook, entries)) for phase, entries in given.items()}
             )
@@ -131,7 +140,7 @@ class Site(SiteKeys):
         return self._hook_files
 
     def without_imports(self) -> "Site":
-        """Return a copy of this config that does not import the code of `python` hooks.
+        """Return a copy of this config that does not import the code of `python` hooks or of `customize`.
 
         A WorkflowTemplate built from the copy has placeholders for those hooks. It is only for comparison, so it is
         built even if the config file cannot be exported.
@@ -235,6 +244,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
         raise SiteError(listed_errors(path, negations + found))
     site._export_error = listed_errors(path, negations) if negations else ""
     site._patch_sources = sources
+    site._as_loaded = _AsLoaded(dict(site) | {"parameters": dict(site.parameters)})
     site._hook_files = HookFiles(path.absolute().parent)
     return site
 
@@ -242,8 +252,16 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
 def as_site(site: Site | str | os.PathLike[str]) -> Site:
     """Return the Site, loading it if it is given as a path. Raises SiteError."""
     if not isinstance(site, Site | str | os.PathLike):
-        raise SiteError(f"site is {site!r}, expected a Site or the path of a config file")
+        cause = f"site is {described(site)}, expected a Site or the path of a config file"
+        if type(site).__name__ == "WorkflowTemplate":  # by name, because Hera takes a second to import
+            cause += ". Next: to export a changed template, name a function under `customize` in the config file"
+        raise SiteError(cause)
     return site if isinstance(site, Site) else load(site)
+
+
+def is_of_a_program(site: Site) -> bool:
+    """Return whether a program has built or changed the config, so that no config file describes it."""
+    return dict(site) != site._as_loaded.keys
 
 
 def exportable(site: Site | str | os.PathLike[str]) -> Site:

@@ -6,7 +6,7 @@ from pydantic import AfterValidator, BeforeValidator
 
 from guards.flags import BadInput, read_parameters
 from guards.parameters import ASKED, OF_A_REPAIR
-from workflows.yamls.hints import did_you_mean
+from guards.shared.text import did_you_mean
 
 RUNS_OWN = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *OF_A_REPAIR)
 OF_THE_SITE = tuple(knob.name for knob in ASKED if knob.name not in RUNS_OWN)

@@ -138,13 +138,14 @@ def explain(
     output: Annotated[Stream, typer.Option("-o", "--output", help="Output format.")] = Stream.TABLE,
 ) -> None:
     """Explain why a rollout is held or stalled, and print the commands to run next."""
+    from workflows.live.mutex import holder_without_a_run
     from workflows.live.storage import missing_copies
     from workflows.status.explain import advice, rendered
 
     where = which.target()
     with which.connected() as client:
         now = reader(client, where).poll()
-        advised = advice(now, tuple(missing_copies(client, now)))
+        advised = advice(now, tuple(missing_copies(client, now)), tuple(holder_without_a_run(client, now)))
     if output is Stream.JSON:
         emit(advised.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
         return

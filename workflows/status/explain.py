@@ -41,9 +41,12 @@ class Explanation(NamedTuple):
     """The commands in `text`, in order."""
 
 
-def advice(now: Situation, storage: Sequence[Insight] = ()) -> Advice:
-    """`storage` has the notices of `missing_copies`. Only a lost quorum comes before its warnings."""
-    found = insights(now)
+def advice(now: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = ()) -> Advice:
+    """`storage` has the notices of `missing_copies`. Only a lost quorum comes before its warnings.
+
+    `holders` has the notices of `holder_without_a_run`.
+    """
+    found = (*insights(now), *holders)
     problems = [each for each in found if each.level is not Level.INFO]
     urgent = [each for each in problems if each.rule == "quorum" and each.level is Level.ERROR]
     headline = _headline(problems[0]) if problems else activity(now, found)

@@ -19,7 +19,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import few
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, inspection, safe
-from guards.shared.text import clauses
+from guards.shared.text import clauses, printable
 from workflows.live.document import estimate
 from workflows.live.gate import exempt_deployments
 from workflows.live.insight import Insight
@@ -46,6 +46,8 @@ def activity(now: Situation, notices: Sequence[Insight]) -> str:
     run = now.live
     if run and run.in_queue:
         return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
+    if run and run.phase == "Pending" and run.behind:
+        return f"Run {run.name} waits for Workflow {printable(run.behind, 320)}, which holds the cluster's mutex"
     if run and run.phase == "Pending":
         return f"Run {run.name} has not started yet"
     if moving := _in_transition(now.poll):

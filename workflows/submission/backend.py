@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Protocol
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.ports import Object
-from guards.runner.follower import WorkflowSource
+from guards.runner.follower import Pauses, WorkflowSource
 from workflows.terminal.problem import Problem
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ class Address(Protocol):
     def server(self) -> str: ...
 
 
-class Backend(WorkflowSource, Protocol):
+class Backend(WorkflowSource, Pauses, Protocol):
     """The part of the Kubernetes client that `submit` and `wait` use. Failures are KubeErrors."""
 
     @property

@@ -11,16 +11,17 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
+from guards.kube.argo.triggered import name_prefix, run_workflow, undeclared
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
 from guards.kube.fields import label
 from guards.kube.ports import Object
 from guards.runner.follower import Follower
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE, RunMetadata, instance_labels, run_metadata
+from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels
 from workflows.live.run import read_run
 from workflows.live.situation import labels_of
 from workflows.submission.backend import Backend
-from workflows.terminal.person import SUBMITTED_BY, whoami
+from workflows.terminal.person import whoami
 from workflows.terminal.problem import Problem
 from workflows.terminal.target import Target
 
@@ -32,31 +33,17 @@ class CreateUnconfirmed(Problem):
     """The create request may or may not have been carried out."""
 
 
-def _described(target: Target) -> RunMetadata:
-    asked = target.parameters
-    described = run_metadata(asked.cluster_name, asked.cluster_namespace, asked.scope.value)
-    described["annotations"][SUBMITTED_BY] = whoami()
-    described["labels"] |= instance_labels(target.instance_id)
-    return described
-
-
 def submission(target: Target) -> Object:
-    """Return the Workflow manifest that starts a run for the target cluster.
+    """Return the Workflow manifest that starts a run for the target cluster, in the name of the current user."""
+    body = anonymous(target)
+    body["metadata"]["annotations"][SUBMITTED_BY] = whoami()
+    return body
 
-    It sets only the parameters in `target.given`. All others take their defaults from the WorkflowTemplate.
-    """
-    arguments = [{"name": name, "value": value} for name, value in target.given.items()]
-    return {
-        "apiVersion": f"{WORKFLOW.group}/{WORKFLOW.versions[0]}",
-        "kind": WORKFLOW.name,
-        "metadata": {
-            # Argo limits names to 63 characters; the API server appends five.
-            "generateName": f"capi-{target.parameters.cluster_name[:40].rstrip('-')}-",
-            "namespace": target.namespace,
-            **_described(target),
-        },
-        "spec": {"workflowTemplateRef": {"name": WORKFLOW_TEMPLATE}, "arguments": {"parameters": arguments}},
-    }
+
+def anonymous(target: Target) -> Object:
+    """Return the Workflow manifest of a run, the same for every user and on every machine."""
+    naming = {"generateName": name_prefix(target.parameters.cluster_name)}
+    return run_workflow(naming, target.namespace, target.given, target.instance_id)
 
 
 def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> Object:
@@ -148,10 +135,7 @@ def _template(client: Backend, namespace: str, name: str) -> Object:
 
 def check_template(template: Object, target: Target) -> None:
     """Reject arguments that the template does not declare, which Argo would silently ignore."""
-    spec = template.get("spec") or {}
-    known = {row.get("name") for row in (spec.get("arguments") or {}).get("parameters") or []}
-    unknown = [name for name in target.given if name not in known]
-    if unknown:
+    if unknown := undeclared(template, target.given):
         raise Problem(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter {', '.join(unknown)}: "

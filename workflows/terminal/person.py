@@ -4,11 +4,6 @@ import getpass
 import os
 import platform
 
-from guards.shared.naming import MARK
-
-SUBMITTED_BY = f"{MARK}submitted-by"
-"""The Workflow annotation that records who submitted the run."""
-
 
 def whoami() -> str:
     """Return the current user as `user@host`."""

@@ -6,15 +6,13 @@ from typing import TYPE_CHECKING
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.parameters import Parameters
+from guards.shared.naming import ARGO_NAMESPACE as ARGO_NAMESPACE
 from guards.shared.naming import RUN_DEADLINE
+from guards.shared.text import did_you_mean
 from workflows.terminal.problem import Problem
-from workflows.yamls.hints import did_you_mean
 
 if TYPE_CHECKING:
     from workflows.site import Site
-
-ARGO_NAMESPACE = "argo"
-"""The namespace of the WorkflowTemplate if there is no config file."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,8 +2,8 @@
 
 import os
 
+from guards.shared.text import did_you_mean
 from workflows.verify.files import Files, Unreadable
-from workflows.yamls.hints import did_you_mean
 from workflows.yamls.located import Node
 from workflows.yamls.reading import NotYaml, documents
 

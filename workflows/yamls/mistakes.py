@@ -5,7 +5,7 @@ from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
-from workflows.yamls.hints import did_you_mean
+from guards.shared.text import did_you_mean
 from workflows.yamls.located import Node, Place
 
 Keys = Sequence[str | int]

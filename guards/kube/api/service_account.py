@@ -6,6 +6,8 @@ from pathlib import Path
 from guards.kube.api.endpoint import Connection, Endpoint, sendable
 from guards.kube.errors import NotConfigured
 
+IN_CLUSTER = "in-cluster"
+"""The context of a connection that uses the pod's ServiceAccount."""
 TOKEN_AGE = 60.0
 """Seconds (monotonic) after which the token is read again: kubelet replaces it well before it expires."""
 
@@ -27,7 +29,7 @@ def in_cluster(environ: Mapping[str, str], account: Path, monotonic: Callable[[]
     def load() -> Endpoint:
         return Endpoint(server, Token(account / "token", monotonic), ca=str(authority))
 
-    connection = Connection("in-cluster", namespace.read_text().strip() if namespace.exists() else "", load)
+    connection = Connection(IN_CLUSTER, namespace.read_text().strip() if namespace.exists() else "", load)
     connection.authorization()  # report a missing token now instead of at the first request
     return connection
 

@@ -25,14 +25,19 @@ def applied_values(
     Values that are set for this cluster override the template's defaults. Raises BadInput or Malformed.
     """
     values = {text(row, "name"): text(row, "value") for row in items(template, "spec", "arguments", "parameters")}
-    inputs = (row for step in items(template, "spec", "templates") for row in items(step, "inputs", "parameters"))
-    if row := next((row for row in inputs if text(row, "name") == SITE_VALUES), None):
+    if row := site_values_row(template):
         values[SITE_VALUES] = text(row, "value")
         if text(row, "valueFrom", "configMapKeyRef", "name"):
             own = config_maps(settings_name(namespace, cluster)) or {}
             values[SITE_VALUES] = text(own, "data", SITE_VALUES) or text(row, "valueFrom", "default")
     given = {name: value for name, value in values.items() if value}
     return filled_in(given | {"clusterName": cluster, "clusterNamespace": namespace})
+
+
+def site_values_row(template: Object) -> Object:
+    """Return the input parameter with which the steps get the config file's values. Empty if they get none."""
+    inputs = (row for step in items(template, "spec", "templates") for row in items(step, "inputs", "parameters"))
+    return next((row for row in inputs if text(row, "name") == SITE_VALUES), {})
 
 
 def config_maps_in(cluster: ManagementCluster, namespace: str) -> ConfigMaps:

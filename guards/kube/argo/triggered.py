@@ -1,8 +1,9 @@
-"""Build the Workflow that a control-plane change triggers, for both the Sensor and the `backstop` resync job."""
+"""Build the Workflow of a run: for the Sensor, the `backstop` resync job, `submit` and a rollout step."""
 
 from collections.abc import Mapping
 
 from guards.kube.access import ARGO, WORKFLOW
+from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.shared.naming import WORKFLOW_TEMPLATE, instance_labels, run_metadata
@@ -12,18 +13,36 @@ ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 
 
 def triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
-    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in ARGUMENTS.
+    """Build the Workflow to submit when a control plane changes. `values` has a value for each name in ARGUMENTS."""
+    return run_workflow({"name": name}, namespace, {each: values[each] for each in ARGUMENTS}, instance_id)
 
-    The Workflow uses only the fields that Argo allows under `templateReferencing: Strict`.
+
+def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], instance_id: str | None) -> Object:
+    """Build the Workflow of a run. `naming` has its `name` or `generateName`.
+
+    The Workflow uses only the fields that Argo allows under `templateReferencing: Strict`. Parameters that are not in
+    `arguments` take their defaults from the WorkflowTemplate.
     """
-    described = run_metadata(values["clusterName"], values["clusterNamespace"], Scope.ALL.value)
+    scope = arguments.get("scope", Scope.ALL.value)
+    described = run_metadata(arguments["clusterName"], arguments["clusterNamespace"], scope)
     described["labels"] |= instance_labels(instance_id)
     return {
         "apiVersion": f"{ARGO}/{WORKFLOW.versions[0]}",
         "kind": WORKFLOW.name,
-        "metadata": {"name": name, "namespace": namespace, **described},
+        "metadata": {**naming, "namespace": namespace, **described},
         "spec": {
             "workflowTemplateRef": {"name": WORKFLOW_TEMPLATE},
-            "arguments": {"parameters": [{"name": argument, "value": values[argument]} for argument in ARGUMENTS]},
+            "arguments": {"parameters": [{"name": name, "value": value} for name, value in arguments.items()]},
         },
     }
+
+
+def name_prefix(cluster: str) -> str:
+    """Return the start of a submitted run's name. It leaves 17 of the 63 characters that Argo allows."""
+    return f"capi-{cluster[:40].rstrip('-')}-"
+
+
+def undeclared(template: Object, arguments: Mapping[str, str]) -> list[str]:
+    """Return the arguments that the WorkflowTemplate does not declare, which Argo would silently ignore."""
+    known = {text(row, "name") for row in items(template, "spec", "arguments", "parameters")}
+    return [name for name in arguments if name not in known]

@@ -274,3 +274,10 @@ def test_resync_takes_the_cluster_name_from_the_owner_reference_of_a_kubeadm_con
     accept(api, "capi-cp-2b1c5f0e-g7")
     assert poll(control_planes="default/KubeadmControlPlane").exit is Exit.DONE
     assert [run["metadata"]["labels"]["capi-rollout/cluster"] for run in api.posts()] == ["edge"]
+
+
+def test_cluster_without_a_trigger_gets_no_run_but_its_namesake_elsewhere_does(api: FakeApi, poll: Resync) -> None:
+    serve(api, control_plane("cp"))
+    accept(api, "capi-cp-2b1c5f0e-g7")
+    assert (poll(skip_clusters="default/homelab").exit, api.posts()) == (Exit.DONE, [])
+    assert (poll(skip_clusters="lab/homelab").exit, len(api.posts())) == (Exit.DONE, 1)

@@ -1,31 +1,15 @@
 """Tests that run the `examples` workflows on a real Argo controller."""
 
 import json
-import sys
 
 import pytest
 
 from tests.compat.programs import own_steps
-from tests.system.cluster.labs import labs, newer, roll
+from tests.system.cluster.labs import newer, roll
 from tests.system.cluster.management import SITE, Management, Run
 from workflows import Site
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
-
-
-def test_one_after_another_example_starts_the_second_cluster_only_after_the_first_succeeds(
-    management: Management,
-) -> None:
-    with labs(management, ("kubeadm", "one"), ("kubeadm", "another")):
-        management.apply(management.run(sys.executable, "-m", "examples.one_after_another", "one", "another").stdout)
-        start = ("argo", "submit", "-n", "argo", "--from", "workflowtemplate/one-after-another", "-o", "name")
-        around = Run(management, management.run(*start, "-p", "scope=workers").stdout.strip()).ended()
-        assert around.phase == "Succeeded", around.message
-        (one,), (another,) = (
-            management.list("workflows", "argo", f"capi-rollout/cluster={name}") for name in ("one", "another")
-        )
-    assert {run["status"]["phase"] for run in (one, another)} == {"Succeeded"}
-    assert one["status"]["finishedAt"] <= another["metadata"]["creationTimestamp"]
 
 
 def with_own_steps(management: Management, lab: str) -> Run:

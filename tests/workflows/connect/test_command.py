@@ -12,7 +12,7 @@ from tests.support.checks.sources import b64
 from tests.support.connect.clusters import ISSUED, Api, item, machine_and_node, registered
 from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, hooks, site
 from tests.workflows.connect.conftest import World
-from workflows import Hook, RunError, connect_cluster
+from workflows import Hook, RunError, Site, connect_cluster, export
 from workflows.connect.objects import KINDS, RBAC
 
 pytestmark = pytest.mark.thorough
@@ -273,3 +273,14 @@ def test_python_api_connects_the_hooks_of_a_program_and_needs_yes_for_admin(worl
     assert connect_cluster(own, kubeconfig="management", yes=True)[0].startswith("warning: ")
     assert keys(world) == {KUBECONFIGS: [KEY, MARK], HOOK: [KEY]}
     assert connect_cluster(own, kubeconfig="management") == []
+
+
+def test_account_of_a_hook_that_a_program_has_exported_is_removed_only_after_asking(world: World) -> None:
+    added = Hook(name="drain", container={"image": "a:1", "command": ["a"]}, workload_rules=[SCALE])
+    program = Site.load("rollout.yaml").with_hooks(before_machine=[added])
+    export(program, ".")
+    connect_cluster(program, kubeconfig=str(world.folder / "management"))
+    assert world.refused()[0] == Exit.USAGE
+    assert HOOK in keys(world)
+    assert f"{HOOK} would be removed" in world.connect("--yes").stderr
+    assert HOOK not in keys(world)

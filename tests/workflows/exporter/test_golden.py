@@ -94,7 +94,7 @@ def test_export_fails_without_writing_if_it_would_overwrite_a_hand_written_file(
     [
         ("install/kustomization.yaml", "remove `bundle`"),
         ("management/homelab/machine-deployment.yaml", "remove `overlay`"),
-        (f"management/{RUNBOOK_FILES[0]}", "`patches` in overlay/management/argo-workflows/kustomization.yaml"),
+        (f"management/{RUNBOOK_FILES[0]}", "a `customize` function"),
         ("management/capi-rollout/rbac.yaml", "`patches` in a kustomization of yours"),
     ],
 )

@@ -78,18 +78,8 @@ def test_example_from_an_earlier_release_adds_its_own_steps_and_changes_nothing_
     assert built == template
 
 
-@pytest.fixture(scope="module")
-def one_after_another(repository: Path) -> str:
-    return said(repository, "one_after_another", "lab", "homelab")
-
-
 @pytest.mark.thorough
-def test_one_after_another_example_matches_golden_file(one_after_another: str) -> None:
-    assert one_after_another == (GOLDEN / "one_after_another.yaml").read_text()
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("example", ["own_steps", "inserted_steps", "one_after_another"])
+@pytest.mark.parametrize("example", ["own_steps", "inserted_steps"])
 def test_argo_lint_accepts_example_output(
     example: str, request: pytest.FixtureRequest, tool: Callable[[str], str], tmp_path: Path
 ) -> None:
@@ -101,8 +91,10 @@ def test_argo_lint_accepts_example_output(
 
 
 @pytest.mark.thorough
-def test_recorded_cluster_example_matches_golden_file(repository: Path) -> None:
-    assert said(repository, "recorded") == (GOLDEN / "recorded.txt").read_text()
+def test_example_from_an_earlier_release_still_runs_preflight_through_the_ports(repository: Path) -> None:
+    command = [sys.executable, "-m", "tests.compat.programs.recorded"]
+    done = subprocess.run(command, cwd=repository, capture_output=True, text=True, check=True)
+    assert done.stdout == (GOLDEN / "recorded.txt").read_text()
 
 
 @pytest.mark.thorough

@@ -15,6 +15,7 @@ from hera.shared import BaseMixin, global_config
 import workflows
 from workflows import RunError, Site
 from workflows.exporter.overlay import rendered
+from workflows.yamls.header import OF_A_PROGRAM
 
 ROOT = Path(__file__).parents[3]
 EXAMPLE = Site.load(str(ROOT / "rollout.yaml"))
@@ -73,7 +74,7 @@ def test_library_can_be_used_inside_callers_hera_context_without_side_effects(
         assert contents() == expected
         assert workflows.workflow_template(SITE) == expected[0]
         workflows.export(SITE, str(tmp_path))
-        assert {path: (tmp_path / path).read_text() for path in FILES} == FILES
+        assert {path: (tmp_path / path).read_text().replace(OF_A_PROGRAM, "") for path in FILES} == FILES
 
     assert mine(use_the_library) == mine(lambda: None)
 

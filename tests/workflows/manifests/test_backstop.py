@@ -56,7 +56,7 @@ def test_periodic_resync_covers_every_configured_namespace(backstop: dict[str, A
         "workflowNamespace": "{{workflow.namespace}}",
         "contract": CONTRACT,
     }
-    assert {*inputs, "instanceId", "controlPlanes"} == {knob.name for knob in BACKSTOP_KNOBS}
+    assert {*inputs, "instanceId", "controlPlanes", "skipClusters"} == {knob.name for knob in BACKSTOP_KNOBS}
 
 
 def test_backstop_pod_spec_matches_rollout_step_pod(backstop: dict[str, Any], rich_files: Any) -> None:

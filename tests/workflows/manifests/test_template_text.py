@@ -189,14 +189,15 @@ def test_kubectl_and_argo_read_the_text(everything: Any, tool: Callable[[str], s
 
 @pytest.mark.thorough
 def test_kustomize_replaces_each_aliased_image_and_patches_only_the_named_template(
-    everything: Any, kustomize: str, repository: Path, tmp_path: Path
+    everything: Any, kustomize: str, tmp_path: Path
 ) -> None:
     site = Site.load(written(tmp_path, HOOKS, CODE, **EVERYTHING))
     export(site, tmp_path)
     file = tmp_path / ROOT / "argo-workflows/kustomization.yaml"
-    (documented,) = re.findall(r"```yaml\n(patches:.*?)```", (repository / "docs/python.md").read_text(), re.DOTALL)
     place = names(everything["spec"]["templates"]).index("preflight")
-    mine = yaml.safe_load(file.read_text()) | yaml.safe_load(documented.replace("/1/", f"/{place}/"))
+    patch = [{"op": "add", "path": f"/spec/templates/{place}/priorityClassName", "value": "urgent"}]
+    patches = [{"target": {"name": everything["metadata"]["name"]}, "patch": json.dumps(patch)}]
+    mine = yaml.safe_load(file.read_text()) | {"patches": patches}
     mine["images"][0]["newName"] = "mirror/guards"
     target = {"select": {"name": everything["metadata"]["name"]}}
     target["fieldPaths"] = ["spec.templates.[name=preflight].retryStrategy.limit"]

@@ -103,6 +103,7 @@ def test_config_fails_to_load_if_hooks_are_set_outside_enforce_mode_or_share_a_n
 
 
 def test_service_accounts_that_hooks_may_not_use_are_exactly_those_of_the_orchestrator(rich_site: Site) -> None:
+    rich_site = rich_site.model_copy(update={"service_accounts": ("submitter",)})
     assert {account for *_, holders in rbac.grants(rich_site) for account in holders} == RESERVED_ACCOUNTS
 
 

@@ -137,7 +137,8 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         "approval, storage, checks, hooks, tryHooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "
-        "remediation, notify, events, windows, bundle, backstop, monitoring, secrets, defaults",
+        "remediation, notify, events, windows, bundle, backstop, serviceAccounts, customize, monitoring, "
+        "secrets, defaults",
     ),
 }
 

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.fields import text
 from guards.shared.naming import policy_name
+from guards.shared.text import did_you_mean
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.site import Cluster
-from workflows.yamls.hints import did_you_mean
 
 
 def pools(facts: Facts) -> Iterator[Row]:

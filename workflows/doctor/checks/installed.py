@@ -16,6 +16,7 @@ from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, NAMESPACE, POD, SERVICE_ACCOUNT
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests import hooks, rbac
+from workflows.manifests.customize_rules import differences
 from workflows.site.installation import is_placeholder
 from workflows.submission.workflow import APPLY
 
@@ -56,7 +57,7 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
             f"capi-rollout export && {APPLY}",
         )
         return
-    odd = list(_differences(_without_images(found["spec"]), _without_images(exported["spec"]), "spec"))
+    odd = list(differences(_without_images(found["spec"]), _without_images(exported["spec"]), "spec"))
     if odd:
         yield unknown(f"{describe(found)} differs from what export writes: {few(odd)}", "capi-rollout export --diff")
     else:
@@ -98,17 +99,6 @@ def _without_images(node: Any) -> Any:
     if isinstance(node, dict):
         return {key: _without_images(value) for key, value in node.items() if key != "image"}
     return [_without_images(each) for each in node] if isinstance(node, list) else node
-
-
-def _differences(one: Any, other: Any, path: str) -> Iterator[str]:
-    if isinstance(one, dict) and isinstance(other, dict):
-        for key in one.keys() | other.keys():
-            yield from _differences(one.get(key), other.get(key), f"{path}.{key}")
-    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
-        for place, pair in enumerate(zip(one, other, strict=True)):
-            yield from _differences(*pair, f"{path}[{place}]")
-    elif one != other:
-        yield path
 
 
 def image(facts: Facts) -> Iterator[Row]:

@@ -77,6 +77,8 @@ def last_event(facts: Facts) -> Iterator[Row]:
         for generation in (read_generation(item) for kind in kinds.values() for item in facts.all(kind, namespace)):
             if isinstance(generation, Malformed):
                 yield unknown(str(generation))
+            elif generation.cluster in site.untriggered_in(namespace):
+                yield good(f"not needed: cluster {namespace}/{generation.cluster} has trigger: false")
             elif (namespace, generation.cluster) in names:
                 yield _heard(facts, generation, runs.get(generation.run))
 

@@ -85,12 +85,17 @@ def is_queued(run: Run) -> bool:
 
 @contextmanager
 def fleet(
-    management: Management, folder: Path, limit: int, labs: Sequence[tuple[int, Object]], absent: Sequence[Object] = ()
+    management: Management,
+    folder: Path,
+    limit: int | None,
+    labs: Sequence[tuple[int, Object]],
+    absent: Sequence[Object] = (),
+    settings: Object | None = None,
 ) -> Iterator[Fleet]:
     """Create test clusters under one installation, with `limit` as `maxConcurrentClusters`.
 
     `labs` gives the worker count and config keys of each cluster. `absent` lists further entries of `clusters` that are
-    configured but not created.
+    configured but not created. `settings` are added to the top level of the config file.
     """
     shared, namespace = yaml.safe_load(SITE.read_text()), f"fleet-{secrets.token_hex(3)}"
     common = {"infrastructure": shared["clusters"][0]["infrastructure"]}
@@ -113,7 +118,7 @@ def fleet(
         own = {"argo": {"namespace": namespace}, "events": {"enabled": False}, "enforce": True}
         own |= {"maxConcurrentClusters": limit, "clusters": [common | each for each in clusters]}
         site = folder / "rollout.yaml"
-        site.write_text(yaml.safe_dump(shared | own))
+        site.write_text(yaml.safe_dump(shared | own | (settings or {})))
         exported = _install(management, site)
 
         found = Fleet(management, namespace, site, [])

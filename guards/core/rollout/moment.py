@@ -1,0 +1,92 @@
+"""A run's rules applied to one moment, for the public API. Where a run would wait for more polls, these fail."""
+
+from dataclasses import replace
+
+from guards.core.explain.remedies import remedies
+from guards.core.gate import commands
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.lease_state import LeaseState, with_history
+from guards.core.poll import Poll, is_hidden
+from guards.core.rollout.preflight import SETTLED, preflight, refused_too_soon, without_gate
+from guards.core.rollout.rules.budget import missing_replicas, violations
+from guards.core.rollout.rules.counts import budgets, other_budget
+from guards.core.rollout.rules.requirements import has_pools
+from guards.core.rollout.rules.waiting import unclosed
+from guards.core.rollout.tracking.completion import is_outdated, unfinished
+from guards.core.rollout.tracking.connectivity import is_unreachable
+from guards.core.verdict import Decision, Finding, Result, led_by
+from guards.core.wording import few, names
+from guards.exits import Exit
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.remedies import new_run
+
+
+def preflight_now(poll: Poll, ledger: LeaseState, holder: str | None) -> Result:
+    """Return preflight's result. If a run would wait before it refuses, the first finding says for what."""
+    result = preflight(poll, ledger, None, holder)
+    missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
+    if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
+        return without_gate(poll, missing_gate)
+    awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
+    if awaited is None:
+        return result
+    first = replace(awaited, text=f"a run would be {awaited.text}")
+    failed = Result.failed(result.exit, first, *result.findings, label=result.label)
+    return replace(failed, decision=result.decision, commands=result.commands)
+
+
+def budget_now(poll: Poll) -> Result:
+    """Return whether the unavailability budgets are known to hold."""
+    found = [*has_pools(poll), *_unknown(poll), *violations(poll)] or _missing_now(poll)
+    if found:
+        return Result.failed(Exit.REFUSED, *led_by(remedies(poll), found))
+    return Result(Exit.DONE, "; ".join(counts.line() for counts in budgets(poll)))
+
+
+def _missing_now(poll: Poll) -> list[Finding]:
+    """Apply rule G5 without its 30 s of patience."""
+    counted = list(budgets(poll))
+    other = other_budget(poll)
+    if other and other.label == Scope.CONTROL_PLANE:
+        counted.append(other)
+    return [missing_replicas(each, poll, poll.now) for each in counted if each.unexplained_slots > each.allowed]
+
+
+def _unknown(poll: Poll) -> list[Finding]:
+    """Return why the Machines' conditions may not show the Nodes' state. A run bridges that with what it saw before."""
+    cluster, look = f"Cluster {poll.snapshot.cluster.name}", (commands.check_cluster(poll),)
+    if is_unreachable(poll.snapshot):
+        return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=look)]
+    if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
+        return [Finding("G4", f"the status of {names(hidden)} is out of date", cluster, remedies=look)]
+    if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
+        text = f"{few(poll.paused)} is paused, so Cluster API does not report the state of its Nodes"
+        return [Finding("paused", text, remedies=look)]
+    return []
+
+
+def unsettled(poll: Poll, ledger: LeaseState) -> list[Finding]:
+    """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
+    if found := [*has_pools(poll), *_unknown(poll)]:
+        return found
+    result = preflight(poll, ledger, None, None)
+    if result.decision is Decision.CONVERGED:
+        return []
+    if result.exit is not Exit.DONE:
+        return list(result.findings)
+    poll = replace(poll, memory=with_history(poll.memory, ledger))
+    scopes = poll.scopes_with_pools
+    open_records = unclosed(poll, scopes[-1])
+    causes = [*unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
+    text = "; ".join(causes) or f"a machine has changed within the last {format_duration(SETTLED)}, or is being updated"
+    ways = remedies(poll)
+    needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
+    if poll.parameters.enforce and needs_a_run and not ways:
+        ways = (new_run(commands.submit(poll), text="if no run is active, start one"),)
+    return [Finding("", text, remedies=ways)]
+
+
+def settled(poll: Poll) -> str:
+    cluster = poll.snapshot.cluster
+    return f"Cluster {cluster.namespace}/{cluster.name} has settled: {'; '.join(c.line() for c in budgets(poll))}"

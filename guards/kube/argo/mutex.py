@@ -1,0 +1,41 @@
+"""Read from a Workflow's status whether it holds a cluster's Argo mutex, or for whom it waits.
+
+Argo documents `status.synchronization`, but not the form of its keys. tests/system/cluster/gate/test_library.py pins
+them: a mutex is `NAMESPACE/Mutex/NAME`, and a holder is `NAMESPACE/WORKFLOW`, with `/NODE-ID` for a single template.
+"""
+
+from guards.kube.argo.nodes import nodes_by_id
+from guards.kube.fields import items, text
+from guards.kube.ports import Object
+from guards.shared.naming import LOCK_NAMESPACE
+
+
+def _holders(workflow: Object, state: str, namespace: str, cluster: str) -> list[str]:
+    key = f"{LOCK_NAMESPACE}/Mutex/{namespace}/{cluster}"
+    rows = items(workflow, "status", "synchronization", "mutex", state)
+    return [text(row, "holder") for row in rows if text(row, "mutex") == key]
+
+
+def holds(workflow: Object, namespace: str, cluster: str) -> bool:
+    """Return whether the Workflow, or one of its templates, holds the cluster's mutex."""
+    return bool(_holders(workflow, "holding", namespace, cluster))
+
+
+def awaited_holder(workflow: Object, namespace: str, cluster: str) -> str:
+    """Return the Workflow for whose hold on the mutex this one waits, as NAMESPACE/NAME. Empty if there is none."""
+    for holder in _holders(workflow, "waiting", namespace, cluster):
+        return "/".join(holder.split("/")[:2])
+    return ""
+
+
+def held_around(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:
+    """Return whether the Workflow keeps the cluster's mutex until its Argo node of this name has ended."""
+    for holder in _holders(workflow, "holding", namespace, cluster):
+        node_id = holder.split("/")[2:]
+        if not node_id:
+            return True
+        # A template in a parallel branch releases the mutex by itself.
+        outer = text(nodes_by_id(workflow).get(node_id[0], {}), "name")
+        if outer and (node_name == outer or node_name.startswith((f"{outer}.", f"{outer}[", f"{outer}("))):
+            return True
+    return False

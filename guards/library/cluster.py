@@ -1,0 +1,182 @@
+"""`Cluster`, the handle that the public functions read through."""
+
+import os
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from guards.core import model
+from guards.core.poll import is_ready
+from guards.exits import Exit
+from guards.flags import BadInput, read_parameters
+from guards.kube.access import WORKFLOW_TEMPLATE_KIND
+from guards.kube.api.client import Client
+from guards.kube.api.clock import ServerClock
+from guards.kube.api.connect import connect
+from guards.kube.api.service_account import IN_CLUSTER
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import Forbidden, KubeError, NotConfigured, Unauthenticated
+from guards.kube.fields import text
+from guards.kube.lease.lock import Unreadable
+from guards.kube.ports import Clock, ManagementCluster
+from guards.library import recorded, settings
+from guards.library.results import GuardError
+from guards.library.sources import ReadOnly, Recording
+from guards.shared.naming import ARGO_NAMESPACE, GUARDS, WORKFLOW_TEMPLATE
+from guards.shared.text import described, in_python_terms
+
+Opener = Callable[[], AbstractContextManager[tuple[ManagementCluster, Clock]]]
+"""A function that opens a management cluster and its clock for one call."""
+
+
+@dataclass(frozen=True)
+class Machine:
+    """A Machine at the moment at which it was read."""
+
+    name: str
+    """The name of the Machine."""
+    scope: str
+    """`control-plane` or `workers`."""
+    pool: str
+    """The name of its control plane or MachineDeployment. Empty if it has none."""
+    node: str
+    """The name of its Node. Empty until one has registered."""
+    created_at: datetime
+    """When the Machine was created."""
+    ready: bool
+    """Whether its Ready condition is True and current."""
+    never_ready: bool
+    """Whether Cluster API has not yet seen its Node Ready."""
+    outdated: bool
+    """Whether its controller wants to replace or update it."""
+    deleting: bool
+    """Whether it is being deleted."""
+
+
+class Cluster:
+    """A Cluster API cluster that can only be read. Get one from `Cluster.connect` or `Cluster.from_objects`."""
+
+    def __init__(self, opener: Opener, values: Mapping[str, str]) -> None:
+        self._open, self._values = opener, dict(values)
+
+    def __repr__(self) -> str:
+        return f"<Cluster {self._values['clusterNamespace']}/{self._values['clusterName']}>"
+
+    @classmethod
+    def connect(
+        cls,
+        cluster: str,
+        *,
+        workflow_namespace: str | None = None,
+        kubeconfig: str | os.PathLike[str] | None = None,
+        context: str | None = None,
+    ) -> "Cluster":
+        """Return a live cluster, with the settings of the installed WorkflowTemplate. Each later call reads it anew.
+
+        In a pod it uses the pod's ServiceAccount, and elsewhere a kubeconfig. If the orchestrator is not installed, the
+        default settings apply.
+
+        Args:
+            cluster: `NAMESPACE/NAME`, or `NAME` for a cluster in `default` or in enforce mode.
+            workflow_namespace: The namespace of the WorkflowTemplate. Default: the pod's, or else `argo`.
+            kubeconfig: The kubeconfig of the management cluster.
+            context: Its context.
+
+        Raises:
+            GuardError: The settings cannot be read, or the name is invalid or ambiguous.
+        """
+        if not isinstance(cluster, str):
+            raise GuardError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
+        with public_errors():
+            connection = connect(None if kubeconfig is None else os.fspath(kubeconfig), context)
+        of_pod = connection.namespace if connection.context == IN_CLUSTER else ""
+
+        @contextmanager
+        def opener() -> Iterator[tuple[ManagementCluster, Clock]]:
+            with closing(Client(connection)) as client:
+                yield ReadOnly(client), client
+
+        with public_errors(), opener() as (api, _):
+            return cls(opener, _live_settings(api, cluster, workflow_namespace or of_pod or ARGO_NAMESPACE))
+
+    @classmethod
+    def from_objects(
+        cls, objects: Mapping[str, Any] | Sequence[Any], cluster: str | None = None, *, at: datetime | None = None
+    ) -> "Cluster":
+        """Return a recorded cluster. Nothing is contacted, and no time passes in it.
+
+        It is in enforce mode if its RolloutPermit is among the objects. If the WorkflowTemplate is, its settings apply.
+
+        Args:
+            objects: The parsed output of `kubectl get cluster-api -o json`, or a list of such outputs or of objects.
+            cluster: `NAME` or `NAMESPACE/NAME`. Optional if only one Cluster was recorded.
+            at: When they were recorded, with a time zone. Ages are counted up to it. Default: now.
+
+        Raises:
+            GuardError: The objects are not a complete recording of that Cluster.
+        """
+        if at is not None and (not isinstance(at, datetime) or at.tzinfo is None):
+            raise GuardError(f"at is {described(at)}, expected a datetime with a time zone")
+        with public_errors():
+            recording = Recording(recorded.objects_in(objects), (at or ServerClock().now()).astimezone(UTC))
+            namespace, name = recorded.the_cluster(recording, cluster)
+            recorded.require_owners(recording, namespace, name)
+            values = settings.inferred(recording, namespace, name)
+            for template in recording.all(WORKFLOW_TEMPLATE_KIND):
+                if text(template, "metadata", "name") == WORKFLOW_TEMPLATE:
+                    values = settings.of_template(recording, template, namespace, name)
+        return cls(lambda: nullcontext((recording, recording)), values)
+
+    def machines(self) -> tuple[Machine, ...]:
+        """Return the cluster's Machines, except those of exempt pools.
+
+        Raises:
+            GuardError: The cluster cannot be read.
+        """
+        with public_errors(), self._open() as (api, clock):
+            snapshot = Observer(api, clock, read_parameters(self._values)).poll()
+        return tuple(map(_public_machine, snapshot.machines))
+
+
+def _live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str) -> dict[str, str]:
+    namespace, _, name = cluster.rpartition("/")
+    read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})
+    template = settings.installed_template(api, workflow_namespace)
+    namespace = namespace or settings.namespace_of(name, template)
+    if template:
+        return settings.of_template(api, template, namespace, name)
+    values = settings.inferred(api, namespace, name)
+    settings.require_not_installed(api, workflow_namespace, values)
+    return values
+
+
+def _public_machine(machine: model.Machine) -> Machine:
+    return Machine(
+        name=machine.name,
+        scope=str(machine.scope),
+        pool=machine.pool,
+        node=machine.node,
+        created_at=machine.created_at,
+        ready=is_ready(machine),
+        never_ready=machine.node_never_ready,
+        outdated=bool(machine.outdated),
+        deleting=machine.deleting_since is not None,
+    )
+
+
+@contextmanager
+def public_errors() -> Iterator[None]:
+    """Turn the errors of reading a cluster into GuardError."""
+    try:
+        yield
+    except (BadInput, NotConfigured) as error:
+        raise GuardError(in_python_terms(str(error)), Exit.USAGE) from error
+    except Unauthenticated as error:
+        raise GuardError(str(error), error.exit) from error
+    except Forbidden as error:
+        advice = f"in a pod, use the ServiceAccount {GUARDS}, which `serviceAccounts: [guards]` in rollout.yaml exports"
+        raise GuardError(f"{error.cause}. Next: {advice}", error.exit) from error
+    except (KubeError, Unreadable) as error:
+        raise GuardError(str(error), error.exit) from error

@@ -1,0 +1,176 @@
+"""The public guards. Each reads a cluster as a run does, and applies the run's own rules."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from guards.core import verdict
+from guards.core.poll import Poll
+from guards.core.rollout import moment
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
+from guards.exits import Exit
+from guards.flags import read_parameters
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import Unreachable
+from guards.kube.lease.lock import LeaseLock
+from guards.kube.ports import Clock
+from guards.library.cluster import Cluster, public_errors
+from guards.library.results import GuardError, Result, public_result
+from guards.library.sources import Recording
+from guards.parameters import Parameters, as_texts
+from guards.probes.prober import Prober
+from guards.shared.check_specs import decode
+from guards.shared.durations import format_duration, parse_duration
+from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.text import described
+
+POLL_EVERY = timedelta(seconds=10)
+
+
+def preflight(cluster: Cluster, parameters: Mapping[str, str | int | bool] | None = None) -> Result:
+    """Return what the preflight of a run would decide now. It passes if the run would start, or has nothing to do.
+
+    It does not wait. If a run would first wait, as for a machine that may be rebooting, it fails, and its first finding
+    says so.
+
+    Args:
+        cluster: The cluster to read.
+        parameters: [Run parameters](configuration.md#parameters) by name, such as `{"scope": "workers"}`.
+
+    Raises:
+        GuardError: The cluster cannot be read, or a parameter is invalid.
+    """
+    with _reading(cluster, parameters) as reader:
+        poll = reader.poll()
+        ledger, holder = reader.lease.peek()
+    return public_result(moment.preflight_now(poll, ledger, holder), _left_to_a_run(poll.parameters))
+
+
+def within_budget(cluster: Cluster, *, scope: str = "all", max_unavailable: int | None = None) -> Result:
+    """Return whether at most `max_unavailable` machines per scope are not Ready, deleting or missing (G1, G2, G5).
+
+    It fails if Cluster API cannot reach the Nodes. As in a run, the scope `workers` also needs the control plane within
+    its budget. To ask whether you may take a machine down, pass `max_unavailable=0`.
+
+    Args:
+        cluster: The cluster to read.
+        scope: `all`, `control-plane` or `workers`.
+        max_unavailable: The budget. Default: the cluster's `maxConcurrentUnavailable`.
+
+    Raises:
+        GuardError: The cluster cannot be read, or an argument is invalid.
+    """
+    if max_unavailable is not None and (type(max_unavailable) is not int or max_unavailable < 0):
+        raise GuardError(f"max_unavailable is {described(max_unavailable)}, expected an int of 0 or more")
+    with _reading(cluster, {"scope": scope}) as reader:
+        poll = reader.poll()
+    if max_unavailable is not None:  # set after validation, which rejects 0 because no run could work with it
+        limited = poll.parameters.model_copy(update={"max_concurrent_unavailable": max_unavailable})
+        poll = replace(poll, parameters=limited)
+    return public_result(moment.budget_now(poll))
+
+
+def wait_until_settled(cluster: Cluster, *, scope: str = "all", timeout: str | float | timedelta = "1h") -> Result:
+    """Block until every machine is up to date and has been available for 30 s, and no replacement is open.
+
+    A rollout that the gate holds is not settled. After the timeout, the result has exit code 4 and names what is
+    missing. A recorded cluster is judged once.
+
+    Args:
+        cluster: The cluster to read.
+        scope: `all`, `control-plane` or `workers`.
+        timeout: The longest time to wait: a duration such as `45m`, seconds, or a `timedelta`.
+
+    Raises:
+        GuardError: An argument is invalid, or the cluster cannot be read. An unreachable server is tried until the end.
+    """
+    limit = _duration(timeout)
+    with _reading(cluster, {"scope": scope}) as reader:
+        if isinstance(reader.clock, Recording):
+            limit = timedelta(0)
+        result = _wait(reader, limit)
+    return public_result(result, _left_to_a_run(reader.observer.parameters))
+
+
+@dataclass
+class _Reader:
+    """Polls a cluster, and keeps a run's state between polls in memory only."""
+
+    observer: Observer
+    lease: LeaseLock
+    prober: Prober | None
+    clock: Clock
+    memory: RunState | None = None
+
+    def poll(self) -> Poll:
+        snapshot = self.observer.poll(self.observer.kinds)
+        if self.prober:
+            snapshot = self.prober.with_results(snapshot)
+        poll = advance(self.memory or RunState(started_at=snapshot.taken_at), snapshot, self.observer.parameters)
+        self.memory = poll.memory
+        return poll
+
+
+@contextmanager
+def _reading(cluster: Cluster, given: Mapping[str, str | int | bool] | None) -> Iterator[_Reader]:
+    if not isinstance(cluster, Cluster):
+        raise GuardError(f"cluster is {described(cluster)}, expected the result of Cluster.connect or from_objects")
+    try:
+        asked = as_texts(given)
+    except ValueError as error:
+        raise GuardError(str(error)) from error
+    if asked.keys() & {"clusterName", "clusterNamespace"}:
+        raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
+    with public_errors(), cluster._open() as (api, clock):
+        parameters = read_parameters(cluster._values | asked)
+        prober = Prober(api, parameters, [Probe.REFERENCES]) if Probe.REFERENCES in _probes(parameters) else None
+        yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
+
+
+def _probes(parameters: Parameters) -> list[Probe]:
+    return list(parse_probes(parameters.preconditions)) if parameters.enforce else []
+
+
+def _left_to_a_run(parameters: Parameters) -> tuple[str, ...]:
+    """Return what needs Secrets, the network or the right to write, which a reader does not have."""
+    if not parameters.enforce:
+        return ()
+    checks = [f"check {each.name}" for each in decode(parameters.checks)]
+    probes = [f"precondition {each}" for each in _probes(parameters) if each is not Probe.REFERENCES]
+    return ("admission policy", "heartbeats", *dict.fromkeys(checks), *probes)
+
+
+def _wait(reader: _Reader, limit: timedelta) -> verdict.Result:
+    began = reader.clock.now()
+    while True:
+        is_last = reader.clock.now() - began >= limit
+        try:
+            poll = reader.poll()
+            ledger, _ = reader.lease.peek()
+        except Unreachable:
+            if is_last:
+                raise
+        else:
+            missing = moment.unsettled(poll, ledger)
+            if not missing:
+                return verdict.Result(Exit.DONE, moment.settled(poll))
+            if is_last:
+                label = f"not settled after {format_duration(limit)}" if limit else "not settled"
+                return verdict.Result.failed(Exit.TIMED_OUT, *missing, label=label)
+        left = limit - (reader.clock.now() - began)
+        reader.clock.wait(max(timedelta(0), min(POLL_EVERY, left)).total_seconds())
+
+
+def _duration(timeout: object) -> timedelta:
+    try:
+        if isinstance(timeout, str):
+            return parse_duration(timeout)
+        if isinstance(timeout, int | float) and not isinstance(timeout, bool) and timeout >= 0:
+            return timedelta(seconds=timeout)
+    except (ValueError, OverflowError) as error:
+        raise GuardError(f"timeout: {error}") from error
+    if isinstance(timeout, timedelta) and timeout >= timedelta(0):
+        return timeout
+    raise GuardError(f'timeout is {described(timeout)}, expected a duration such as "45m", seconds or a timedelta')

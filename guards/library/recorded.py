@@ -1,0 +1,50 @@
+"""Check the objects that a user has recorded with kubectl, and find the Cluster among them."""
+
+from collections.abc import Mapping
+
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET
+from guards.kube.capi.control_planes import registry
+from guards.kube.fields import describe, items, label, text
+from guards.kube.ports import Object
+from guards.library.results import GuardError
+from guards.library.sources import Recording
+from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.text import described
+
+RECORD = "kubectl get cluster-api -n NAMESPACE -o json"
+"""Cluster API and its providers put their kinds into the category `cluster-api`."""
+
+
+def objects_in(given: object) -> list[Object]:
+    """Return the objects of a List, or of a list of objects and Lists."""
+    if isinstance(given, Mapping) and "items" in given:
+        return objects_in(given["items"])
+    if isinstance(given, dict) and "kind" in given and "apiVersion" in given:
+        return [given]
+    if isinstance(given, list | tuple):
+        return [found for each in given for found in objects_in(each)]
+    raise GuardError(f"seen {described(given)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")
+
+
+def the_cluster(recording: Recording, wanted: str | None) -> tuple[str, str]:
+    """Return the namespace and the name of the one recorded Cluster that matches NAME or NAMESPACE/NAME."""
+    places = [(text(each, "metadata", "namespace"), text(each, "metadata", "name")) for each in recording.all(CLUSTER)]
+    if not places:
+        raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{RECORD}`")
+    matching = [place for place in places if wanted in (None, place[1], "/".join(place))]
+    if len(matching) != 1:
+        recorded = ", ".join("/".join(place) for place in places)
+        raise GuardError(f"cluster is {described(wanted)}, expected one of those recorded: {recorded}")
+    return matching[0]
+
+
+def require_owners(recording: Recording, namespace: str, name: str) -> None:
+    """Raise GuardError if a whole kind of owner was left out. Its machines would seem to belong to no pool."""
+    owners = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
+    for item in (*recording.all(MACHINE), *recording.all(MACHINE_SET)):
+        if text(item, "metadata", "namespace") != namespace or label(item, CLUSTER_LABEL) != name:
+            continue
+        for owner in items(item, "metadata", "ownerReferences"):
+            kind = owners.get(text(owner, "kind"))
+            if kind and not recording.all(kind):
+                raise GuardError(f"{describe(item)} belongs to a {kind}, but none was recorded. Next: `{RECORD}`")

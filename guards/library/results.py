@@ -1,0 +1,91 @@
+"""What the public functions return and raise.
+
+These classes are separate from the rules' own, which may change. Their fields are those of the JSON output.
+"""
+
+from dataclasses import dataclass
+
+from guards.core import verdict
+from guards.exits import Exit
+from guards.shared import remedies
+
+
+class GuardError(Exception):
+    """The cluster could not be read, an argument is invalid, or `raise_if_failed` was called on a failed result.
+
+    `exit_code` is the code that a run would exit with: 2 for invalid input, 3 for a failed rule or a missing Cluster, 4
+    for a timeout, 69 if the server is unreachable, and 77 if a permission is missing.
+    """
+
+    def __init__(self, message: str, exit_code: int = Exit.USAGE) -> None:
+        super().__init__(message)
+        self.exit_code = int(exit_code)
+
+
+@dataclass(frozen=True)
+class Remedy:
+    """One thing that an operator can do about a finding."""
+
+    text: str
+    """The instruction."""
+    command: str
+    """The shell command that carries it out. Empty if it is done by hand or in git."""
+    loss: str
+    """What it can lose: `nothing`, `safeguards`, `data` or `quorum`."""
+    first: "tuple[Remedy, ...]" = ()
+    """The steps that must come before it, in order."""
+
+
+@dataclass(frozen=True)
+class Finding:
+    """One cause of a failure."""
+
+    rule: str
+    """The ID of the [rule](rules.md), such as `G2`. Empty for a cause without one, such as a timeout."""
+    subject: str
+    """The object that it concerns, as `Kind name`. Empty if only the text names it."""
+    text: str
+    """The cause, for people. Its wording can change between releases."""
+    remedies: tuple[Remedy, ...] = ()
+    """What an operator can do, the least destructive first."""
+
+
+@dataclass(frozen=True)
+class Result:
+    """The answer of a guard. In a boolean context it is true only if the guard passed."""
+
+    exit_code: int
+    """0 if the guard passed, 3 if a rule failed, 4 after a timeout."""
+    message: str
+    """The answer, for people."""
+    findings: tuple[Finding, ...] = ()
+    """The causes of a failure. Empty if the guard passed."""
+    decision: str = ""
+    """From `preflight` only: `roll`, `converged`, `scaling`, `bootstrapping`, `unhealthy` or `refused`."""
+    not_checked: tuple[str, ...] = ()
+    """What only a run evaluates for this cluster, such as `check ceph`. The result says nothing about these."""
+
+    def __bool__(self) -> bool:
+        return self.exit_code == Exit.DONE
+
+    def raise_if_failed(self) -> None:
+        """Raise `GuardError` with the message and the exit code, unless the guard passed."""
+        if not self:
+            raise GuardError(self.message, self.exit_code)
+
+
+def public_result(result: verdict.Result, not_checked: tuple[str, ...] = ()) -> Result:
+    return Result(int(result.exit), result.text, public_findings(result), str(result.decision or ""), not_checked)
+
+
+def public_findings(result: verdict.Result) -> tuple[Finding, ...]:
+    found = []
+    for each in result.findings:
+        ordered = tuple(_public_remedy(remedy) for remedy in remedies.by_loss(each.remedies))
+        found.append(Finding(each.rule, each.subject, each.text, ordered))
+    return tuple(found)
+
+
+def _public_remedy(remedy: remedies.Remedy) -> Remedy:
+    first = tuple(Remedy(step.text, step.command, remedy.loss.value) for step in remedy.first)
+    return Remedy(remedy.text, remedy.command, remedy.loss.value, first)

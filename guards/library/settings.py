@@ -1,0 +1,83 @@
+"""Find the settings with which a run would judge a cluster."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from guards.exits import Exit
+from guards.flags import read_parameters, read_site_values
+from guards.kube.access import CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
+from guards.kube.argo.applied import applied_values, config_maps_in, site_values_row
+from guards.kube.capi import rows
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.listings import served_at
+from guards.kube.errors import NotFound, NotServed
+from guards.kube.fields import text
+from guards.kube.ports import ManagementCluster, Object
+from guards.library.results import GuardError
+from guards.parameters import KNOBS
+from guards.shared.naming import WORKFLOW_TEMPLATE, lease_name, permit_name
+
+
+def installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:
+    try:
+        return api.get(WORKFLOW_TEMPLATE_KIND, workflow_namespace, WORKFLOW_TEMPLATE)
+    except (NotFound, NotServed):
+        return None
+
+
+def namespace_of(name: str, template: Object | None) -> str:
+    """Return the namespace in which the WorkflowTemplate lists a Cluster of this name, or else `default`."""
+    listed = text(site_values_row(template or {}), "value")
+    namespaces = []
+    for key in read_site_values(listed) if listed else ():
+        namespace, _, cluster = key.partition("/")
+        if cluster == name:
+            namespaces.append(namespace)
+    if len(namespaces) > 1:
+        raise GuardError(f'{name} exists in namespaces {", ".join(namespaces)}. Next: pass "{namespaces[0]}/{name}"')
+    return namespaces[0] if namespaces else "default"
+
+
+def of_template(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
+    """Return the parameters that a run of the installed WorkflowTemplate would have."""
+    config_maps = config_maps_in(api, text(template, "metadata", "namespace"))
+    values = applied_values(template, namespace, name, config_maps)
+    # A template of a later release may have parameters that this one does not know.
+    return {knob.name: values[knob.name] for knob in KNOBS if knob.name in values and knob.name != "siteValues"}
+
+
+def inferred(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
+    """Return the default parameters, with the mode and the control-plane provider that the objects show."""
+    values = {"clusterName": name, "clusterNamespace": namespace}
+    read_parameters(values)
+    enforce = _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name))
+    return values | {"enforce": str(enforce).lower(), "controlPlaneProvider": _provider(api, namespace, name)}
+
+
+def require_not_installed(api: ManagementCluster, workflow_namespace: str, values: Mapping[str, str]) -> None:
+    """Raise GuardError if runs supervise the cluster from another namespace, whose settings would be ignored."""
+    namespace, name = values["clusterNamespace"], values["clusterName"]
+    if values["enforce"] == "true" or _exists(api, LEASE, namespace, lease_name(name)):
+        raise GuardError(
+            f"Cluster {namespace}/{name} has a RolloutPermit or a Lease, but its settings are unknown: there is no "
+            f"WorkflowTemplate {WORKFLOW_TEMPLATE} in namespace {workflow_namespace}. Next: pass workflow_namespace",
+            Exit.CONTRACT,
+        )
+
+
+def _provider(api: ManagementCluster, namespace: str, name: str) -> str:
+    cluster = api.get(CLUSTER, namespace, name)
+    named = rows.cluster_row(cluster, served_at(cluster, CLUSTER)).control_plane_ref
+    for adapter in registry.of_kind(named.kind) if named else ():
+        with suppress(NotServed):
+            api.list(adapter.kind, namespace, "", lambda _: None)
+            return adapter.provider
+    return registry.OTHER
+
+
+def _exists(api: ManagementCluster, kind: Kind, namespace: str, name: str) -> bool:
+    try:
+        api.get(kind, namespace, name)
+    except (NotFound, NotServed):
+        return False
+    return True

@@ -1,0 +1,132 @@
+"""The two sources of a public `Cluster`: an API server and a recording. Neither can write."""
+
+from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime, timedelta
+from typing import NoReturn, TypeVar
+
+from guards.kube.access import READ, Kind, pluralized
+from guards.kube.errors import Forbidden, NotFound, NotServed
+from guards.kube.fields import label, text
+from guards.kube.ports import ManagementCluster, Object
+
+T = TypeVar("T")
+
+
+class _WithoutWrites:
+    """The writing half of the ManagementCluster interface. It refuses, whatever the caller's credentials allow."""
+
+    def create(self, kind: Kind, namespace: str, body: Object) -> NoReturn:
+        raise _refusal(kind)
+
+    def update(self, kind: Kind, namespace: str, body: Object) -> NoReturn:
+        raise _refusal(kind)
+
+    def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> NoReturn:
+        raise _refusal(kind)
+
+    def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> NoReturn:
+        raise _refusal(kind)
+
+
+def _refusal(kind: Kind) -> Forbidden:
+    return Forbidden(f"the public API of guards only reads, and may not write a {kind}")
+
+
+class ReadOnly(_WithoutWrites):
+    """A management cluster of which only the reads are reachable."""
+
+    def __init__(self, cluster: ManagementCluster) -> None:
+        self._cluster = cluster
+
+    def served_version(self, kind: Kind) -> str:
+        return self._cluster.served_version(kind)
+
+    def discovered(self, group: str, name: str) -> Kind:
+        return self._cluster.discovered(group, name)
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        return self._cluster.get(kind, namespace, name)
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+        return self._cluster.list(kind, namespace, labels, read)
+
+    def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
+        return self._cluster.allowed(verb, group, resource, namespace, name)
+
+    def went_back(self) -> str:
+        return self._cluster.went_back()
+
+    def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
+        self._cluster.watch(kinds, namespace, labels)
+
+
+class Recording(_WithoutWrites):
+    """A management cluster and its clock, both frozen at the moment `at` at which the objects were read."""
+
+    def __init__(self, objects: Iterable[Object], at: datetime) -> None:
+        self._at = at
+        self._by_kind: dict[tuple[str, str], list[Object]] = {}
+        for each in objects:
+            group = text(each, "apiVersion").rpartition("/")[0]
+            self._by_kind.setdefault((group, text(each, "kind")), []).append(each)
+
+    def all(self, kind: Kind) -> "list[Object]":
+        """Return the objects of a kind in all namespaces."""
+        return self._by_kind.get((kind.group, kind.name), [])
+
+    def served_version(self, kind: Kind) -> str:
+        recorded = self.all(kind)
+        version = _version_of(recorded[0]) if recorded else kind.versions[0]
+        if version not in kind.versions:
+            raise NotServed(f"{kind.resource} was recorded at {version}; this program reads {', '.join(kind.versions)}")
+        return version
+
+    def discovered(self, group: str, name: str) -> Kind:
+        recorded = self._by_kind.get((group, name))
+        if not recorded:
+            raise NotServed(f"no {name} was recorded")
+        return Kind(name, group, pluralized(name), (_version_of(recorded[0]),))
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        for each in self._in(kind, namespace):
+            if text(each, "metadata", "name") == name:
+                return each
+        raise NotFound(f"{kind} {namespace}/{name} was not recorded")
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+        wanted = dict(term.split("=", 1) for term in labels.split(",") if term)
+        found = []
+        for each in self._in(kind, namespace):
+            if all(label(each, key) == value for key, value in wanted.items()):
+                found.append(read(each))
+        return found
+
+    def _in(self, kind: Kind, namespace: str) -> Sequence[Object]:
+        self.served_version(kind)
+        found = [each for each in self.all(kind) if namespace in ("", text(each, "metadata", "namespace"))]
+        return sorted(found, key=lambda each: text(each, "metadata", "name"))
+
+    def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
+        return verb in READ
+
+    def went_back(self) -> str:
+        return ""
+
+    def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
+        """Do nothing, because a recording never changes."""
+
+    def now(self) -> datetime:
+        return self._at
+
+    def server_ahead(self) -> timedelta:
+        return timedelta(0)
+
+    def boot(self) -> None:
+        return None
+
+    def wait(self, seconds: float) -> NoReturn:
+        raise AssertionError("no time passes in a recording")
+
+
+def _version_of(item: Object) -> str:
+    return text(item, "apiVersion").rpartition("/")[2]

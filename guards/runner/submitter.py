@@ -1,0 +1,138 @@
+"""The `submit` step of a user's own Workflow: start one run, and follow it to its end."""
+
+import hashlib
+import json
+import re
+from dataclasses import replace
+
+from guards.core.verdict import Decision, Finding, Result, storable
+from guards.exits import RETRIED, Exit
+from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.argo import mutex
+from guards.kube.argo.nodes import read_steps
+from guards.kube.argo.triggered import name_prefix, run_workflow, undeclared
+from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
+from guards.kube.fields import label, text
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.output.journal import Journal
+from guards.parameters import SubmitParameters
+from guards.runner.follower import Follower, Unfinished
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, SUBMITTER, WORKFLOW_TEMPLATE
+from guards.shared.remedies import as_json, by_loss, inspection, safe
+from guards.shared.submit_step import EXIT_CODE, FINDINGS, RUN
+
+FINDINGS_LIMIT = 16_000
+"""The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""
+_RETRY_NUMBER = re.compile(r"\(\d+\)")
+"""What Argo appends to a node's name for each attempt. The item of a loop is `(INDEX:VALUE)`, and does not match."""
+
+
+class _Refused(Exception):
+    """No run may be started."""
+
+    def __init__(self, code: Exit, cause: Finding) -> None:
+        self.result = Result.failed(code, cause)
+
+
+def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
+    """Start the run unless an earlier pod of this step has, wait for it, and write the step's outputs."""
+    try:
+        result = _follow(cluster, clock, journal, parameters)
+    except _Refused as refused:
+        result = refused.result
+    except Forbidden as error:
+        fix = safe(f"add `serviceAccounts: [submitter]` to rollout.yaml, which exports {SUBMITTER}, and apply that")
+        result = Result.failed(error.exit, Finding("", error.cause, remedies=(fix,)))
+    except KubeError as error:  # after an outage, Argo retries the step, and the run's name shows whether it exists
+        result = Unfinished(error.exit, str(error))
+    journal.outputs({EXIT_CODE: str(int(result.exit)), FINDINGS: findings_json(result)})
+    if result.exit in RETRIED and not isinstance(result, Unfinished):
+        # The run has ended with this code. Argo would retry the step for it, and each pod would find the same result.
+        result = replace(result, exit=Exit.REFUSED)
+    return journal.end(clock.now(), result)
+
+
+def run_name(parameters: SubmitParameters) -> str:
+    """Return the name of the step's run, which is the same for every attempt, so that only one create succeeds."""
+    step = _RETRY_NUMBER.sub("", parameters.node)
+    identity = json.dumps([parameters.workflow_uid, step, parameters.cluster_namespace, parameters.cluster_name])
+    return name_prefix(parameters.cluster_name) + hashlib.sha256(identity.encode()).hexdigest()[:10]
+
+
+def _follow(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
+    namespace, name = parameters.workflow_namespace, run_name(parameters)
+    try:
+        run = cluster.get(WORKFLOW, namespace, name)
+        journal.line(clock.now(), f"following run {name}, which an earlier attempt started")
+    except NotFound:
+        run = _create(cluster, parameters, name)
+        journal.line(clock.now(), f"started run {name}")
+    journal.outputs({RUN: name})
+    stop = cli_hint("stop", parameters.cluster_name, parameters.cluster_namespace, f"-n {namespace}")
+    journal.line(clock.now(), f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop}")
+
+    def tell(news: str) -> None:
+        journal.line(clock.now(), news)
+
+    follower = Follower(cluster, clock, namespace, name, text(run, "metadata", "uid"), tell)
+    result = follower.to_the_end(None)
+    if result.exit is Exit.DONE and _was_superseded(follower.workflow):
+        # For `wait` that is a success. But the next step must not take it for a finished rollout.
+        command = cli_hint("watch", parameters.cluster_name, parameters.cluster_namespace)
+        watch = inspection("follow the newer run", command)
+        return Result.failed(Exit.REFUSED, Finding("new-run", result.sentence, remedies=(watch,)))
+    return result
+
+
+def _create(cluster: ManagementCluster, parameters: SubmitParameters, name: str) -> Object:
+    namespace = parameters.workflow_namespace
+    _require_mutex_free(cluster, parameters)
+    template = _template(cluster, parameters)
+    body = run_workflow({"name": name}, namespace, parameters.arguments, label(template, INSTANCE_LABEL))
+    body["metadata"]["annotations"][SUBMITTED_BY] = f"workflow/{parameters.workflow_name}"
+    try:
+        return cluster.create(WORKFLOW, namespace, body)
+    except Conflict:  # an earlier pod of this step was still alive
+        return cluster.get(WORKFLOW, namespace, name)
+
+
+def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
+    own = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    if mutex.held_around(own, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
+        cause = (
+            f"Workflow {parameters.workflow_name} holds the mutex of {parameters.cluster_namespace}/"
+            f"{parameters.cluster_name}, so the run would wait for it for ever"
+        )
+        fix = safe("move the mutex to the templates that need it, and keep the rollout outside them")
+        raise _Refused(Exit.USAGE, Finding("", cause, remedies=(fix,)))
+
+
+def _template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
+    what = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
+    apply = (safe("export and apply the overlay", "capi-rollout export"),)
+    try:
+        template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
+    except NotFound as error:
+        raise _Refused(Exit.CONTRACT, Finding("", f"there is no {what}", remedies=apply)) from error
+    if unknown := undeclared(template, parameters.arguments):
+        cause = f"the {what} has no parameter {', '.join(unknown)}: it was exported by a different release"
+        raise _Refused(Exit.CONTRACT, Finding("", cause, remedies=apply))
+    return template
+
+
+def _was_superseded(workflow: Object) -> bool:
+    return any(step.decision == Decision.SUPERSEDED for step in read_steps(workflow))
+
+
+def findings_json(result: Result) -> str:
+    """Return the causes of a failure as JSON that stays data wherever Argo pastes it.
+
+    They quote Node conditions and the like. Hera's inline scripts and `when` conditions put a parameter between single
+    quotes, Argo expands `{{`, and Kubernetes expands `$(`, so those characters are written as escapes.
+    """
+    rows = []
+    for each in storable(result.findings, FINDINGS_LIMIT):
+        remedies = [as_json(remedy) for remedy in by_loss(each.remedies)]
+        rows.append({"rule": each.rule, "subject": each.subject, "text": each.text, "remedies": remedies})
+    return re.sub(r"['$`]|\{(?=\{)", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(rows))

@@ -1,0 +1,1 @@
+"""What a `customize` function may change."""

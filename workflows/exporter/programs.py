@@ -1,0 +1,40 @@
+"""Keep the CLI, which reads only the config file, from dropping what a Python program has added to it."""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+from guards.shared.hooks import PREFIX
+from workflows.exporter.changes import Change
+from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
+
+
+class OfAProgram(Exception):
+    """A program's export would be overwritten. Nothing was written."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            f"{TEMPLATE_PATH} was exported by a Python program that changed the config, as with `with_hooks`, and this "
+            "export would drop those changes. Nothing was written. Next: export with that program; or move its changes "
+            "into the config file and delete the second line of that file"
+        )
+
+
+def require_nothing_dropped(changes: Sequence[Change]) -> None:
+    """Raise OfAProgram if the changes overwrite a program's export with anything but the same content."""
+    for change in changes:
+        if change.path == TEMPLATE_PATH and change.old and OF_A_PROGRAM in change.old:
+            is_same = len(changes) == 1 and change.old.replace(OF_A_PROGRAM, "") == change.new
+            if not is_same:
+                raise OfAProgram
+
+
+def removed_hooks(changes: Iterable[Change]) -> Iterator[str]:
+    """Yield a note for each hook that the export removes. Earlier releases did not mark the export of a program."""
+    for change in changes:
+        if change.path == TEMPLATE_PATH:
+            for name in sorted(_hooks_in(change.old) - _hooks_in(change.new)):
+                yield f"This export removes the step {name}. If a program of yours added it, export with that program."
+
+
+def _hooks_in(text: str | None) -> set[str]:
+    return set(re.findall(rf"(?m)^ *(?:- )?name: ({PREFIX}(?:before|after)-[a-z0-9-]+)$", text or ""))

@@ -1,0 +1,139 @@
+"""The parts that users put into their own Workflows: a rollout as a step, and a cluster's mutex."""
+
+import os
+from collections.abc import Mapping
+from typing import Any
+
+from hera.workflows import DAG, Parallel, Step, Steps, Task, Workflow, models
+from hera.workflows._context import _context  # private, but the only way to the enclosing Workflow; tests pin it
+from pydantic.alias_generators import to_camel
+
+from guards.flags import find_cluster, read_parameters
+from guards.parameters import ASKED
+from guards.shared.naming import LOCK_NAMESPACE, SUBMITTER
+from guards.shared.text import described
+from workflows.library.runs import RunError, public_errors, texts_of
+from workflows.manifests import submit_step
+from workflows.site import Site
+from workflows.site.model import as_site
+
+
+def rollout(
+    site: Site | str | os.PathLike[str],
+    cluster: str,
+    parameters: Mapping[str, str | int | bool] | None = None,
+    *,
+    name: str | None = None,
+    **options: Any,
+) -> Task | Any:
+    """Add a step to the enclosing `Steps` or `DAG` that starts a run, waits, and succeeds only if the run did.
+
+    It returns Hera's `Step` or `Task`, whose output parameters are `run`, `exit-code` and `findings`.
+
+    Args:
+        site: The configuration, or the path of its file. It must list `submitter` under `serviceAccounts`.
+        cluster: A cluster of the config file, as `NAME` or `NAMESPACE/NAME`, or an Argo expression that gives one.
+        parameters: As for `submit`. A value can be an Argo expression; an empty one keeps the default.
+        name: The name of the step. Default: the cluster's, or `rollout` for an expression.
+        options: Further arguments of Hera's `Step` or `Task`, such as `when`, `depends` or `with_items`.
+
+    Raises:
+        RunError: An argument is invalid, or the enclosing Workflow could never run the step.
+    """
+    with public_errors():
+        site = as_site(site)
+        workflow, block = _enclosing()
+        _require_runnable(site, workflow)
+        arguments = _cluster_arguments(site, cluster) | _run_arguments(parameters)
+    _require_options(options)
+    if not _is_expression(cluster) and _holds(workflow, arguments["cluster"]):
+        cause = f"the Workflow holds the mutex of {arguments['cluster']}, so the run would wait for it for ever"
+        raise RunError(f"{cause}. Next: move the mutex to the templates that need it")
+    name = name or ("rollout" if _is_expression(cluster) else cluster.rpartition("/")[2])
+    kind = Task if isinstance(block, DAG) else Step
+    return kind(name=name, template=submit_step.template(site), arguments=arguments, **options)
+
+
+def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchronization:
+    """Return the `synchronization` with which your Workflow, or one of its templates, excludes the cluster's runs.
+
+    Args:
+        site: The configuration, or the path of its file.
+        cluster: An enforced cluster, as `NAME` or `NAMESPACE/NAME`. Argo expressions need the second form.
+
+    Raises:
+        RunError: The cluster is unknown, or in watch mode, where Cluster API replaces machines without a run.
+    """
+    with public_errors():
+        site = as_site(site)
+        key = _cluster_arguments(site, cluster)["cluster"]
+    if _is_expression(cluster):
+        if "/" not in cluster:  # a wrong key would lock nothing, and nothing would show it
+            raise RunError(f'the namespace of {cluster} is unknown. Next: pass "NAMESPACE/{cluster}"')
+    elif key not in (f"{each.namespace}/{each.name}" for each in site.enforced):
+        cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
+        raise RunError(f"{cause}. Next: set enforce: true")
+    return models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=key)])
+
+
+def _is_expression(text: str) -> bool:
+    return "{{" in text
+
+
+def _enclosing() -> tuple[Workflow, Steps | Parallel | DAG]:
+    blocks = _context.pieces or []
+    if not (blocks and isinstance(blocks[0], Workflow) and isinstance(blocks[-1], Steps | Parallel | DAG)):
+        raise RunError(
+            "rollout() is not inside a Workflow's `with Steps(...)` or `with DAG(...)`. Next: move it there; "
+            "to start a run at once, use submit()"
+        )
+    return blocks[0], blocks[-1]
+
+
+def _require_runnable(site: Site, workflow: Workflow) -> None:
+    if "submitter" not in site.service_accounts:
+        raise RunError(
+            f"the step needs the ServiceAccount {SUBMITTER}. Next: add `serviceAccounts: [submitter]` to the config "
+            "file, then capi-rollout export, and apply the overlay"
+        )
+    if workflow.namespace not in (None, site.argo.namespace):
+        raise RunError(
+            f"the Workflow is in namespace {workflow.namespace}, but runs and {SUBMITTER} are in "
+            f"{site.argo.namespace}. Next: pass namespace=site.argo.namespace to the Workflow"
+        )
+
+
+def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
+    """Return the step's inputs that select the cluster. The pod looks an expression's value up in `clusters`."""
+    if not isinstance(cluster, str):
+        raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
+    listed = [f"{each.namespace}/{each.name}" for each in site.clusters]
+    if _is_expression(cluster):
+        return {"cluster": cluster, "clusters": ",".join(listed)}
+    key = "/".join(find_cluster(cluster, listed))
+    return {"cluster": key, "clusters": key}
+
+
+def _run_arguments(parameters: Mapping[str, str | int | bool] | None) -> dict[str, str]:
+    """Return the run parameters as text. The pod validates what only Argo can evaluate."""
+    texts = texts_of(parameters)
+    if named := [each for each in submit_step.OF_THE_CLUSTER if each in texts]:
+        raise RunError(f"the parameter {named[0]} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
+    known = {name: text for name, text in texts.items() if text and not _is_expression(text)}
+    if _is_expression(texts.get("repair", "")):
+        known["repair"] = "true"  # so that repairMachines is not rejected for lack of it
+    read_parameters({"clusterName": "any", **known})
+    return texts
+
+
+def _require_options(options: Mapping[str, object]) -> None:
+    for key in options:
+        if to_camel(key) in (knob.name for knob in ASKED):
+            raise RunError(f'{key} is a run parameter. Next: pass {{"{to_camel(key)}": ...}} as the third argument')
+        if key in ("arguments", "template", "template_ref", "inline"):
+            raise RunError(f"rollout() sets the step's {key} itself. Next: pass run parameters as the third argument")
+
+
+def _holds(workflow: Workflow, key: str) -> bool:
+    held = workflow.synchronization.mutexes if workflow.synchronization else None
+    return any((each.namespace, each.name) == (LOCK_NAMESPACE, key) for each in held or ())

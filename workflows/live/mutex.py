@@ -1,0 +1,49 @@
+"""Name a Workflow that holds a cluster's mutex and is no run, such as a user's firmware job."""
+
+from collections.abc import Iterator
+
+from guards.kube.access import WORKFLOW
+from guards.kube.argo import mutex
+from guards.kube.errors import Forbidden, Malformed, NotServed
+from guards.kube.fields import text
+from guards.kube.ports import ManagementCluster, Object
+from guards.shared.remedies import Remedy, Risk, inspection
+from guards.shared.text import printable
+from workflows.live.insight import Insight, Level
+from workflows.live.situation import Situation
+
+UNFINISHED = "workflows.argoproj.io/completed=false"
+
+
+def holder_of_queued_run(now: Situation) -> Iterator[Insight]:
+    """Yield a notice if the next run waits for the mutex. If another run held it, that one would be `now.live`."""
+    run = now.live
+    if run and run.phase == "Pending" and run.behind:
+        yield _notice(run.behind, f"run {run.name} waits for it")
+
+
+def holder_without_a_run(cluster: ManagementCluster, now: Situation) -> Iterator[Insight]:
+    """Yield a notice if a run would have to wait for the mutex. This takes a request, so only `explain` asks."""
+    target = now.poll.snapshot.cluster
+
+    def name_if_holder(workflow: Object) -> str:
+        return text(workflow, "metadata", "name") if mutex.holds(workflow, target.namespace, target.name) else ""
+
+    try:
+        names = [] if now.live else cluster.list(WORKFLOW, now.namespace, UNFINISHED, name_if_holder)
+    except (Forbidden, NotServed, Malformed):
+        return  # the runs could not be listed either, and `status` says that
+    for name in filter(None, names):
+        yield _notice(f"{now.namespace}/{name}", "a run would wait for it")
+
+
+def _notice(holder: str, effect: str) -> Insight:
+    namespace, _, name = printable(holder, 320).partition("/")
+    look = inspection(f"wait for {name}, or check what it is doing", f"argo get -n {namespace} {name}")
+    stop = Remedy(
+        f"if {name} is stuck, stop it; it may leave its work half done (docs/troubleshooting.md#a-stuck-mutex)",
+        f"argo stop -n {namespace} {name}",
+        Risk.SAFEGUARDS,
+    )
+    what = f"Workflow {namespace}/{name} holds the cluster's mutex, so {effect}"
+    return Insight(level=Level.INFO, what=what, details=(what,), remedies=(look, stop))

@@ -1,0 +1,58 @@
+"""Apply the user's `customize` function to the WorkflowTemplate."""
+
+import warnings
+from typing import cast
+
+from guards.shared.text import described, did_you_mean, printable
+from workflows.manifests.customize_rules import differences, unsafe_changes
+from workflows.manifests.hook_source import Unusable
+from workflows.manifests.isolated import WorkflowTemplate
+from workflows.manifests.key_order import in_order_of
+from workflows.manifests.metadata import Manifest
+from workflows.manifests.user_code import UserFiles
+from workflows.site import Site, SiteError
+
+
+def customized(site: Site, generated: Manifest) -> Manifest:
+    """Return the WorkflowTemplate as the config file's `customize` function leaves it. Raises SiteError."""
+    if site.customize is None or not site.hook_files.importable:
+        return generated
+    try:
+        changed = _changed(UserFiles(site.hook_files.folder, site.image.reference), site.customize, generated)
+        if unsafe := unsafe_changes(generated, changed, has_backstop=site.backstop):
+            advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
+            raise Unusable(f"it {'; it '.join(unsafe)}", advice)
+    except Unusable as error:
+        raise SiteError(f"customize ({site.customize}): {error}") from error
+    ordered: Manifest = in_order_of(generated, changed)
+    return ordered
+
+
+def _changed(files: UserFiles, location: str, generated: Manifest) -> Manifest:
+    template = _loaded(generated)
+    attributes = set(vars(template))
+    returned = files.call(location, template)
+    if returned is not None and returned is not template:
+        raise Unusable(f"it returns {described(returned)}", "change the template that it is given, and return nothing")
+    for name in vars(template).keys() - attributes:  # Hera would ignore it
+        raise Unusable(f"a WorkflowTemplate has no {name}{did_you_mean(name, attributes)}".rstrip("?"), "correct it")
+    return _validated(template)
+
+
+def _validated(template: WorkflowTemplate) -> Manifest:
+    """Return the manifest. Hera validates no assignment, so it is read back to find wrong types and unknown keys."""
+    advice = "use the classes of hera.workflows.models"
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")  # pydantic warns of a plain dict in place of a model, which is fine
+            manifest: Manifest = template.to_dict()
+        again = _loaded(manifest).to_dict()
+    except Exception as error:
+        raise Unusable(f"the template is invalid ({printable(str(error), 400)})", advice) from error
+    for path in differences(manifest, again):
+        raise Unusable(f"Argo has no such field or value: {path}", advice)
+    return manifest
+
+
+def _loaded(manifest: Manifest) -> WorkflowTemplate:
+    return cast(WorkflowTemplate, WorkflowTemplate.from_dict(manifest))

@@ -1,0 +1,186 @@
+"""Which changes of a `customize` function keep a run safe. The rules catch mistakes, and are no access control."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import yaml
+
+from workflows.manifests import captions
+from workflows.manifests.metadata import Manifest
+
+_FIXED_IN_THE_SPEC = {
+    "entrypoint": "the entrypoint",
+    "onExit": "the exit handler",
+    "serviceAccountName": "the steps' ServiceAccount",
+    "automountServiceAccountToken": "the steps' ServiceAccount token",
+    "executor": "the executor's ServiceAccount",
+    "retryStrategy": "when steps are repeated (retryStrategy)",
+    "parallelism": "parallelism, although a run needs several pods at once",
+    "suspend": "suspend, so that no run would start",
+    "shutdown": "shutdown, so that no run would start",
+    "workflowTemplateRef": "workflowTemplateRef",
+}
+"""The fields of the WorkflowTemplate's spec that must stay as they are. Each has the words for its error message."""
+_FREE_IN_A_POD = frozenset((
+    "affinity", "annotations", "archiveLocation", "hostAliases", "metadata", "metrics", "nodeSelector",
+    "priorityClassName", "schedulerName", "securityContext", "tolerations",
+))  # fmt: skip
+_FREE_IN_A_CONTAINER = frozenset(("imagePullPolicy", "resources", "securityContext"))
+_GROWING = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volumes"))
+"""The lists that may get further entries. Every field of a step that is in none of these three sets is fixed."""
+_OWN_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
+"""The environment variables that would change a step's parameters, its cluster or its program."""
+_ACCOUNT = ("serviceAccountName", "serviceAccount", "automountServiceAccountToken")
+
+
+def unsafe_changes(before: Manifest, after: Manifest, *, has_backstop: bool) -> list[str]:
+    """Return each change that is refused, as the words that follow "it"."""
+    old, new = before["spec"], after.get("spec", {})
+    found = [*_of_metadata(before["metadata"], after.get("metadata", {})), *_of_spec(old, new)]
+    if has_backstop and new.get("ttlStrategy") != old["ttlStrategy"]:
+        found.append("changes ttlStrategy, but the backstop takes a deleted run for one that never started")
+    return [*found, *_of_templates(old, new)]
+
+
+def _of_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
+    for key in ("name", "generateName", "namespace"):
+        if new.get(key) != old.get(key):
+            yield f"changes the template's {key}, by which runs find it"
+    if not old["labels"].items() <= new.get("labels", {}).items():
+        yield "removes a label of the template; add to `labels` instead of replacing them"
+
+
+def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
+    if not _keeps(old["synchronization"]["mutexes"], new.get("synchronization", {}).get("mutexes")):
+        yield "removes or changes the cluster's mutex"
+    for event, hook in old["hooks"].items():
+        if new.get("hooks", {}).get(event) != hook:
+            yield "removes or changes the exit handler" if event == "exit" else f"changes the lifecycle hook {event}"
+    for key, what in _FIXED_IN_THE_SPEC.items():
+        if new.get(key) != old.get(key):
+            yield f"changes {what}"
+    if not _keeps(old["arguments"]["parameters"], new.get("arguments", {}).get("parameters")):
+        yield "changes a run parameter; set its default under `parameters` in the config file"
+    if not old["workflowMetadata"]["labels"].items() <= new.get("workflowMetadata", {}).get("labels", {}).items():
+        yield "removes a label by which runs are found (workflowMetadata)"
+    yield from _of_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
+    yield from _of_step(old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults")
+
+
+def _of_templates(old: Manifest, new: Manifest) -> Iterator[str]:
+    generated = {each["name"]: each for each in old["templates"]}
+    names = [each.get("name", "") for each in new.get("templates", [])]
+    for name in generated:
+        if names.count(name) != 1:
+            yield f"{'repeats' if name in names else 'removes or renames'} step {name}"
+    added: list[Any] = [hook for event, hook in new.get("hooks", {}).items() if event not in old["hooks"]]
+    for name, template in zip(names, new.get("templates", []), strict=True):
+        if name == old["entrypoint"]:
+            own_groups, groups = generated[name]["steps"], template.get("steps", [])
+            own_names = [group[0]["name"] for group in own_groups]
+            added += [step for group in groups for step in group if step.get("name") not in own_names]
+            yield from _of_the_order(own_groups, groups)
+            yield from _of_step(generated[name], template | {"steps": own_groups}, f"step {name}")
+        elif name in generated:
+            yield from _of_step(generated[name], template, f"step {name}")
+        else:
+            added.append(template)
+            if captions.is_generated(name):  # a run's result is read from the nodes of such templates
+                yield f"adds a template {name}, whose name is reserved"
+    for name in dict.fromkeys(_called(added)):
+        if name in generated:
+            yield f"calls step {name} from another place, without its conditions"
+        elif name not in names:
+            yield f"calls a template {name} that it does not add"
+
+
+def _of_the_order(old: list[Any], new: list[Any]) -> Iterator[str]:
+    """Allow further groups of steps between the generated ones, which stay alone in their groups."""
+    changed = [group[0]["name"] for group in old if group not in new]
+    own_names = [group[0]["name"] for group in old]
+    if changed:
+        yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
+    elif [step.get("name") for group in new for step in group if step.get("name") in own_names] != own_names:
+        yield "reorders or repeats the steps"
+    elif new[-1] != old[-1]:
+        yield f"adds a step after {own_names[-1]}, which must be the last so that a terminated run fails"
+
+
+def _called(part: Any) -> Iterator[str]:
+    """Yield the names of the templates that the steps, tasks and lifecycle hooks in a part of the manifest call."""
+    if isinstance(part, list):
+        for each in part:
+            yield from _called(each)
+    elif isinstance(part, dict):
+        for key, value in part.items():
+            if key in ("template", "onExit") and isinstance(value, str):
+                yield value
+            elif key in ("steps", "dag", "tasks", "inline"):
+                yield from _called(value)
+            elif key == "hooks":
+                yield from _called(list(value.values()))
+
+
+def _of_step(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+    for key in _changed_keys(old, new):
+        if key in ("script", "container") and key in old and key in new:
+            yield from _of_container(old[key], new[key], where)
+        elif key == "podSpecPatch" and key not in old:
+            yield from _of_pod_spec_patch(new[key], where)
+        elif key not in _FREE_IN_A_POD:
+            yield from _unless_grown(key, old, new, where)
+
+
+def _of_container(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+    for key in _changed_keys(old, new):
+        if key not in _FREE_IN_A_CONTAINER:
+            yield from _unless_grown(key, old, new, where)
+    for variable in new.get("env", []):
+        if variable not in old.get("env", []) and _OWN_VARIABLE.match(variable.get("name", "")):
+            yield f"sets {variable['name']} in {where}"
+
+
+def _unless_grown(key: str, old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+    if key not in _GROWING:
+        yield f"changes `{key}` of {where}"
+    elif not _keeps(old.get(key, []), new.get(key)):
+        yield f"replaces an entry in `{key}` of {where}; append to that list instead"
+
+
+def _of_pod_spec_patch(text: str, where: str) -> Iterator[str]:
+    where = f"the podSpecPatch of {where}"
+    try:
+        patch = yaml.safe_load(text) or {}
+        mains = [each for each in patch.get("containers", []) if each.get("name") in ("main", None)]
+    except (yaml.YAMLError, AttributeError, TypeError):
+        yield f"sets {where} to something that is no pod spec in YAML or JSON, so its effect is unknown"
+        return
+    for key in patch:
+        if key in _ACCOUNT or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
+            yield f"sets `{key}` in {where}"
+    for main in mains:
+        yield from _of_container({"name": main.get("name")}, main, where)
+
+
+def _changed_keys(old: Manifest, new: Manifest) -> list[str]:
+    return [key for key in {**old, **new} if old.get(key) != new.get(key)]
+
+
+def _keeps(old: list[Any], new: list[Any] | None) -> bool:
+    """Return whether every entry is still there, unchanged, and has no namesake that could override it."""
+    new = new or []
+    names = [entry.get("name") for entry in old]
+    return all(entry in new for entry in old) and all(each in old or each.get("name") not in names for each in new)
+
+
+def differences(one: Any, other: Any, path: str = "") -> Iterator[str]:
+    """Yield the path of each value in which two manifests differ."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        for key in {**one, **other}:
+            yield from differences(one.get(key), other.get(key), f"{path}.{key}".lstrip("."))
+    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
+        for place, (mine, theirs) in enumerate(zip(one, other, strict=True)):
+            yield from differences(mine, theirs, f"{path}[{place}]")
+    elif one != other:
+        yield path

@@ -1,0 +1,116 @@
+"""Import the Python files that the config file names. No other module executes a file of the user's."""
+
+import linecache
+import sys
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stdout
+from pathlib import Path
+from threading import RLock
+from types import ModuleType
+from typing import Any
+
+from hera.shared import global_config
+
+from guards.shared.text import did_you_mean
+from workflows.manifests.hook_source import Unusable
+
+_IMPORTING = RLock()
+
+
+class UserFiles:
+    """The user's Python files in one folder, each imported only once. `image` is Hera's default in them."""
+
+    def __init__(self, folder: Path, image: str) -> None:
+        self._folder, self._image = folder, image
+        self._modules: dict[Path, ModuleType] = {}
+
+    def attribute(self, location: str) -> Any:
+        """Return what `FILE:ATTRIBUTE` names. Raises Unusable."""
+        file, _, name = location.rpartition(":")
+        known = vars(self._module(file))
+        if name not in known:
+            hint = did_you_mean(name, list(known))
+            raise Unusable(f"{file} defines no {name}{hint}".rstrip("?"), "correct the name after the colon")
+        return known[name]
+
+    def call(self, location: str, argument: object) -> object:
+        """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises Unusable."""
+        function, module = self.attribute(location), self._module(location.rpartition(":")[0])
+        try:
+            with _surroundings(module, self._image):
+                return function(argument)
+        except (Exception, SystemExit) as error:
+            where = _where(error, Path(str(module.__file__)))
+            raise Unusable(f"{where} raised {type(error).__name__}: {error}", "fix the function") from error
+
+    def _module(self, file: str) -> ModuleType:
+        path = (self._folder / file).absolute()
+        if path not in self._modules:
+            self._modules[path] = _imported(path, self._image)
+        return self._modules[path]
+
+
+def _imported(path: Path, image: str) -> ModuleType:
+    try:
+        source = path.read_bytes()
+    except OSError as error:
+        advice = "correct the path, which is relative to the config file"
+        raise Unusable(f"{path} cannot be read ({error.strerror})", advice) from error
+    module = ModuleType(f"capi_rollout_hook_{path.stem}")
+    module.__file__ = str(path)
+    linecache.cache.pop(str(path), None)
+    try:
+        with _surroundings(module, image):
+            exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102 - leaves no __pycache__
+    except (Exception, SystemExit) as error:
+        where = _where(error, path)
+        advice = "fix the file; imports that only the pod needs belong inside the function"
+        if isinstance(error, ImportError):
+            advice += ", with @script(image=...) if the step image lacks them"
+        if isinstance(error, TypeError) and str(error).startswith("script() takes 0 positional"):
+            raise Unusable(f"{where} has @script without parentheses", "write @script()") from error
+        raise Unusable(f"importing {where} raised {type(error).__name__}: {error}", advice) from error
+    return module
+
+
+def _where(error: BaseException, path: Path) -> str:
+    lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(path)]
+    return f"{path}:{lines[-1]}" if lines else str(path)
+
+
+@contextmanager
+def _surroundings(module: ModuleType, image: str) -> Iterator[None]:
+    folder = Path(str(module.__file__)).parent
+    with _IMPORTING, _fresh_hera(image), _as_a_script(module, folder), redirect_stdout(sys.stderr):
+        yield
+
+
+@contextmanager
+def _fresh_hera(image: str) -> Iterator[None]:
+    """Give a hook file a fresh Hera `global_config` while it is imported, and restore the caller's afterwards."""
+    before = vars(global_config)
+    global_config.__dict__ = vars(type(global_config)())
+    global_config.image = image
+    try:
+        yield
+    finally:
+        global_config.__dict__ = before
+
+
+@contextmanager
+def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
+    """Let the hook file import sibling modules, and unload them afterwards, because another folder may use the same
+    names.
+    """
+    path, loaded, no_bytecode = list(sys.path), set(sys.modules), sys.dont_write_bytecode
+    sys.path.insert(0, str(folder))
+    sys.modules[module.__name__], sys.dont_write_bytecode = module, True
+    try:
+        yield
+    finally:
+        sys.path[:], sys.dont_write_bytecode = path, no_bytecode
+        for name in set(sys.modules) - loaded:
+            file = Path(getattr(sys.modules[name], "__file__", None) or "")
+            if file.parent == folder or file.is_relative_to(folder / name.partition(".")[0]):
+                del sys.modules[name]
