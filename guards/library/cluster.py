@@ -122,7 +122,7 @@ class Cluster:
         with public_errors():
             recording = Recording(recorded.objects_in(objects), (at or ServerClock().now()).astimezone(UTC))
             namespace, name = recorded.the_cluster(recording, cluster)
-            recorded.require_owners(recording, namespace, name)
+            recorded.require_complete(recording, namespace, name)
             values = settings.inferred(recording, namespace, name)
             for template in recording.all(WORKFLOW_TEMPLATE_KIND):
                 if text(template, "metadata", "name") == WORKFLOW_TEMPLATE:

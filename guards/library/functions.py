@@ -33,7 +33,7 @@ def preflight(cluster: Cluster, parameters: Mapping[str, str | int | bool] | Non
     """Return what the preflight of a run would decide now. It passes if the run would start, or has nothing to do.
 
     It does not wait. If a run would first wait, as for a machine that may be rebooting, it fails, and its first finding
-    says so.
+    says so. A cluster that is being scaled or set up passes, so use `wait_until_settled` to ask whether one is healthy.
 
     Args:
         cluster: The cluster to read.

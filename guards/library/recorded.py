@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping
 
-from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET, TALOS_CONFIG, TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes import registry
-from guards.kube.fields import describe, items, label, text
+from guards.kube.fields import describe, items, label, mapping, text
 from guards.kube.ports import Object
 from guards.library.results import GuardError
 from guards.library.sources import Recording
@@ -38,8 +38,12 @@ def the_cluster(recording: Recording, wanted: str | None) -> tuple[str, str]:
     return matching[0]
 
 
-def require_owners(recording: Recording, namespace: str, name: str) -> None:
-    """Raise GuardError if a whole kind of owner was left out. Its machines would seem to belong to no pool."""
+def require_complete(recording: Recording, namespace: str, name: str) -> None:
+    """Raise GuardError if a whole kind was left out, without which machines would seem absent or up to date."""
+    workers = mapping(recording.get(CLUSTER, namespace, name), "status")
+    workers = mapping(workers, "workers") or mapping(workers, "v1beta2", "workers")
+    if workers.get("replicas") and not recording.all(MACHINE_DEPLOYMENT):
+        raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD}`")
     owners = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
     for item in (*recording.all(MACHINE), *recording.all(MACHINE_SET)):
         if text(item, "metadata", "namespace") != namespace or label(item, CLUSTER_LABEL) != name:
@@ -48,3 +52,5 @@ def require_owners(recording: Recording, namespace: str, name: str) -> None:
             kind = owners.get(text(owner, "kind"))
             if kind and not recording.all(kind):
                 raise GuardError(f"{describe(item)} belongs to a {kind}, but none was recorded. Next: `{RECORD}`")
+            if text(owner, "kind") == TALOS_CONTROL_PLANE.name and not recording.all(TALOS_CONFIG):
+                raise GuardError(f"{describe(item)} has a {TALOS_CONFIG}, but none was recorded. Next: `{RECORD}`")

@@ -66,9 +66,14 @@ class Recording(_WithoutWrites):
     def __init__(self, objects: Iterable[Object], at: datetime) -> None:
         self._at = at
         self._by_kind: dict[tuple[str, str], list[Object]] = {}
+        distinct = {}  # recordings can overlap, and one machine must not count twice
         for each in objects:
             group = text(each, "apiVersion").rpartition("/")[0]
-            self._by_kind.setdefault((group, text(each, "kind")), []).append(each)
+            distinct[group, text(each, "kind"), text(each, "metadata", "namespace"), text(each, "metadata", "name")] = (
+                each
+            )
+        for (group, kind, _, _), each in distinct.items():
+            self._by_kind.setdefault((group, kind), []).append(each)
 
     def all(self, kind: Kind) -> "list[Object]":
         """Return the objects of a kind in all namespaces."""

@@ -15,6 +15,7 @@ from pathlib import Path, PurePath, PurePosixPath
 import yaml
 
 from guards.shared.hooks import Phase
+from guards.shared.text import described
 from workflows.exporter.changes import Change, normalized
 from workflows.exporter.gate_notes import notes as gate_notes
 from workflows.exporter.hook_notes import notes as hook_notes
@@ -170,6 +171,8 @@ def export(
         OtherImage: Your kustomization pins a different image, and `image` is false. Nothing was written.
         Unwritable: A file cannot be written. The files before it were written.
     """
+    if not isinstance(only, str | None):
+        raise SiteError(f"only is {described(only)}, expected the name of a pool")
     return export_to(as_site(site), Path(root), check=check, image=image, only=only, is_cli=False)
 
 

@@ -1,6 +1,7 @@
 """The parts that users put into their own Workflows: a rollout as a step, and a cluster's mutex."""
 
 import os
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -46,10 +47,14 @@ def rollout(
         _require_runnable(site, workflow)
         arguments = _cluster_arguments(site, cluster) | _run_arguments(parameters)
     _require_options(options)
-    if not _is_expression(cluster) and _holds(workflow, arguments["cluster"]):
-        cause = f"the Workflow holds the mutex of {arguments['cluster']}, so the run would wait for it for ever"
+    if not _is_expression(cluster) and any(_holds(each, arguments["cluster"]) for each in _context.pieces or ()):
+        cause = (
+            f"the Workflow or template holds the mutex of {arguments['cluster']}, so the run would wait for it for ever"
+        )
         raise RunError(f"{cause}. Next: move the mutex to the templates that need it")
-    name = name or ("rollout" if _is_expression(cluster) else cluster.rpartition("/")[2])
+    name = name or ("rollout" if _is_expression(cluster) else cluster.rpartition("/")[2].replace(".", "-"))
+    if not (isinstance(name, str) and re.fullmatch(r"[a-zA-Z0-9][-a-zA-Z0-9]*", name)):
+        raise RunError(f"the step's name is {described(name)}. Next: pass a name of letters, digits and hyphens")
     kind = Task if isinstance(block, DAG) else Step
     return kind(name=name, template=submit_step.template(site), arguments=arguments, **options)
 
@@ -134,6 +139,7 @@ def _require_options(options: Mapping[str, object]) -> None:
             raise RunError(f"rollout() sets the step's {key} itself. Next: pass run parameters as the third argument")
 
 
-def _holds(workflow: Workflow, key: str) -> bool:
-    held = workflow.synchronization.mutexes if workflow.synchronization else None
+def _holds(block: object, key: str) -> bool:
+    synchronization = getattr(block, "synchronization", None)  # `parallel()` has none
+    held = synchronization.mutexes if synchronization else None
     return any((each.namespace, each.name) == (LOCK_NAMESPACE, key) for each in held or ())

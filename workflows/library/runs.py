@@ -217,6 +217,8 @@ def target_of(
     """Return the namespace and parameters of the run to submit. Raise RunError if an argument is invalid."""
     if not isinstance(cluster, str | None):
         raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
+    if not isinstance(namespace, str | None):
+        raise RunError(f"namespace is {described(namespace)}, expected a name")
     given = {} if cluster is None else {"clusterName": cluster}
     for name, text in texts_of(parameters).items():
         if given.setdefault(name, text) != text:

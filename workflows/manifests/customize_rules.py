@@ -6,6 +6,7 @@ from typing import Any
 
 import yaml
 
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.manifests import captions
 from workflows.manifests.metadata import Manifest
 
@@ -20,6 +21,7 @@ _FIXED_IN_THE_SPEC = {
     "suspend": "suspend, so that no run would start",
     "shutdown": "shutdown, so that no run would start",
     "workflowTemplateRef": "workflowTemplateRef",
+    "activeDeadlineSeconds": "activeDeadlineSeconds; set `argo.deadline` in the config file",
 }
 """The fields of the WorkflowTemplate's spec that must stay as they are. Each has the words for its error message."""
 _FREE_IN_A_POD = frozenset((
@@ -31,7 +33,7 @@ _GROWING = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volu
 """The lists that may get further entries. Every field of a step that is in none of these three sets is fixed."""
 _OWN_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
 """The environment variables that would change a step's parameters, its cluster or its program."""
-_ACCOUNT = ("serviceAccountName", "serviceAccount", "automountServiceAccountToken")
+_FIXED_IN_A_POD = ("serviceAccountName", "serviceAccount", "automountServiceAccountToken", "activeDeadlineSeconds")
 
 
 def unsafe_changes(before: Manifest, after: Manifest, *, has_backstop: bool) -> list[str]:
@@ -64,6 +66,10 @@ def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
         yield "changes a run parameter; set its default under `parameters` in the config file"
     if not old["workflowMetadata"]["labels"].items() <= new.get("workflowMetadata", {}).get("labels", {}).items():
         yield "removes a label by which runs are found (workflowMetadata)"
+    for key in old["workflowMetadata"]["labels"].keys() | old["workflowMetadata"].get("labelsFrom", {}).keys():
+        before, after = (each.get("workflowMetadata", {}).get("labelsFrom", {}).get(key) for each in (old, new))
+        if before != after:
+            yield f"changes the label {key}, by which runs are found (workflowMetadata.labelsFrom)"
     yield from _of_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
     yield from _of_step(old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults")
 
@@ -116,6 +122,8 @@ def _called(part: Any) -> Iterator[str]:
         for key, value in part.items():
             if key in ("template", "onExit") and isinstance(value, str):
                 yield value
+            elif key == "templateRef" and value.get("name") == WORKFLOW_TEMPLATE:
+                yield value.get("template", "")
             elif key in ("steps", "dag", "tasks", "inline"):
                 yield from _called(value)
             elif key == "hooks":
@@ -157,7 +165,7 @@ def _of_pod_spec_patch(text: str, where: str) -> Iterator[str]:
         yield f"sets {where} to something that is no pod spec in YAML or JSON, so its effect is unknown"
         return
     for key in patch:
-        if key in _ACCOUNT or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
+        if key in _FIXED_IN_A_POD or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
             yield f"sets `{key}` in {where}"
     for main in mains:
         yield from _of_container({"name": main.get("name")}, main, where)

@@ -93,6 +93,8 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
                 raise Unusable(f"{what} is annotated as an Artifact, which would not be read or written", advice)
             if isinstance(mark, Parameter) and name != "return" and (mark.output or mark.name not in (None, name)):
                 raise Unusable(f"{what} is annotated as the Parameter {mark.name}, which it would not get", advice)
+            if isinstance(mark, Parameter) and (mark.loads or mark.dumps):
+                raise Unusable(f"{what} has a Parameter with `loads` or `dumps`, which would not be called", advice)
 
 
 def _has_default_image(script: Script) -> bool:

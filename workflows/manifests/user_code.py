@@ -12,7 +12,7 @@ from typing import Any
 
 from hera.shared import global_config
 
-from guards.shared.text import did_you_mean
+from guards.shared.text import did_you_mean, printable
 from workflows.manifests.hook_source import Unusable
 
 _IMPORTING = RLock()
@@ -42,7 +42,9 @@ class UserFiles:
                 return function(argument)
         except (Exception, SystemExit) as error:
             where = _where(error, Path(str(module.__file__)))
-            raise Unusable(f"{where} raised {type(error).__name__}: {error}", "fix the function") from error
+            raise Unusable(
+                f"{where} raised {type(error).__name__}: {printable(str(error), 400)}", "fix the function"
+            ) from error
 
     def _module(self, file: str) -> ModuleType:
         path = (self._folder / file).absolute()

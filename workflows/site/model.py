@@ -105,6 +105,8 @@ class Site(SiteKeys):
         try:
             if wrong := [each for each in given.values() if not isinstance(each, list | tuple)]:
                 raise ValueError(f"seen {described(wrong[0])}, expected a list of hooks")
+            if not isinstance(pool, str | None):
+                raise ValueError(f"pool is {described(pool)}, expected a name")
             hooks = Hooks.model_validate(
                 {phase.value: tuple(map(as_hook, entries)) for phase, entries in given.items()}
             )
@@ -232,6 +234,8 @@ def schema() -> str:
 def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
     """Read and validate a config file; see `Site.load`. `for_export` also rejects a check that can never pass."""
     path = Path(path)
+    if "\n" in str(path):
+        raise SiteError("seen text with line breaks, expected the path of a config file")
     found: list[str] = []
     sources = PatchSources()
     root = written_out(read_document(path), path.parent, found, sources)

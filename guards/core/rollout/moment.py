@@ -28,6 +28,8 @@ def preflight_now(poll: Poll, ledger: LeaseState, holder: str | None) -> Result:
     missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
     if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
         return without_gate(poll, missing_gate)
+    if result.decision is Decision.ROLL and (unknown := _unreported(poll)):  # the run would start, and then wait
+        return replace(Result.failed(Exit.REFUSED, *unknown), decision=result.decision)
     awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
     if awaited is None:
         return result
@@ -55,14 +57,20 @@ def _missing_now(poll: Poll) -> list[Finding]:
 
 def _unknown(poll: Poll) -> list[Finding]:
     """Return why the Machines' conditions may not show the Nodes' state. A run bridges that with what it saw before."""
+    if found := _unreported(poll):
+        return found
+    if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
+        text = f"{few(poll.paused)} is paused, so Cluster API does not report the state of its Nodes"
+        return [Finding("paused", text, remedies=(commands.check_cluster(poll),))]
+    return []
+
+
+def _unreported(poll: Poll) -> list[Finding]:
     cluster, look = f"Cluster {poll.snapshot.cluster.name}", (commands.check_cluster(poll),)
     if is_unreachable(poll.snapshot):
         return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=look)]
     if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
         return [Finding("G4", f"the status of {names(hidden)} is out of date", cluster, remedies=look)]
-    if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
-        text = f"{few(poll.paused)} is paused, so Cluster API does not report the state of its Nodes"
-        return [Finding("paused", text, remedies=look)]
     return []
 
 

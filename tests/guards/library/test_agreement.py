@@ -73,7 +73,9 @@ def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, enfor
     assert guards.preflight(scene.recorded()) == public
 
     of_a_run = scene.step("preflight")
-    if scene.world.now() == began:
+    if (of_a_run.decision, [each.rule for each in public.findings]) == ("roll", ["G4"]):
+        assert (name, public.exit_code) == ("blind", Exit.REFUSED)  # the run waits in its next step
+    elif scene.world.now() == began:
         assert (public.exit_code, public.decision) == (of_a_run.exit, of_a_run.decision)
         assert public.findings == public_findings(of_a_run)
     else:  # the run has waited, and decided on a later state

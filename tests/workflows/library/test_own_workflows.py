@@ -1,0 +1,262 @@
+"""Rollouts as steps of a user's Workflow: `rollout`, `mutex`, their ServiceAccounts and `trigger: false`."""
+
+import json
+import re
+import runpy
+import subprocess
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from hera.workflows import DAG, Parameter, Steps, Workflow, script
+
+import workflows
+from tests.guards.library.test_recorded import Recording
+from tests.support.cli.fakeapi import FakeApi, kubeconfig
+from tests.support.cli.simulated import DONE
+from tests.workflows.manifests.reading import part
+from tests.workflows.manifests.test_filter import control_plane, passes
+from tests.workflows.manifests.test_rbac import granted
+from workflows import RunError, Site, SiteError, hera_backstop, mutex, rollout, trigger, workflow_template
+
+METAL = {"infrastructure": {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}}
+EDGE = METAL | {"namespace": "edge", "controlPlaneProvider": "kubeadm"}
+CLUSTERS = [
+    METAL | {"name": "staging", "trigger": False},
+    METAL | {"name": "production", "trigger": False},
+    METAL | {"name": "homelab"},
+    METAL | {"name": "lab", "enforce": False},
+    EDGE | {"name": "shop", "trigger": False},
+    EDGE | {"name": "lab"},
+]
+CONFIG = {"image": {"tag": "0.2.0"}, "enforce": True, "serviceAccounts": ["submitter", "guards"], "clusters": CLUSTERS}
+FLEET = Site.model_validate(CONFIG)
+
+
+def workflow(**more: Any) -> Workflow:
+    return Workflow(**{"generate_name": "own-", "namespace": "argo", "entrypoint": "all"} | more)
+
+
+def arguments(call: dict[str, Any]) -> dict[str, str]:
+    return {each["name"]: each["value"] for each in call["arguments"]["parameters"]}
+
+
+@script(image="python:3.11")
+def show(findings: str) -> None:
+    print(findings)
+
+
+def in_steps() -> Workflow:
+    with workflow(arguments=[Parameter(name="scope", value="all")]) as built, Steps(name="all") as steps:
+        staging = rollout(FLEET, "staging", {"acknowledge": True, "maxConcurrentUnavailable": 2})
+        with steps.parallel():
+            rollout(FLEET, "production", {"scope": "{{workflow.parameters.scope}}"})
+            rollout(FLEET, "edge/lab", name="far")
+        rollout(FLEET, "{{item}}", with_items=["homelab", "shop"])
+        show(arguments=[staging.get_parameter("findings")])
+    return built
+
+
+def in_a_dag() -> Workflow:
+    with workflow(synchronization=mutex(FLEET, "homelab")) as built, DAG(name="all"):
+        staging = rollout(FLEET, "staging")
+        staging >> rollout(FLEET, "production")
+        show(arguments=[staging.get_parameter("findings")], depends="staging.Failed")
+    return built
+
+
+def test_steps_get_their_names_clusters_and_parameters() -> None:
+    groups = part(in_steps().to_dict(), "all")["steps"]
+    (staging,), (production, far), (each,), (shown,) = groups
+    assert [call["name"] for call in (staging, production, far, each)] == ["staging", "production", "far", "rollout"]
+    assert arguments(staging).items() >= {"acknowledge": "true", "maxConcurrentUnavailable": "2"}.items()
+    assert arguments(production)["scope"] == "{{workflow.parameters.scope}}"
+    assert [arguments(call)["cluster"] for call in (staging, far, each)] == ["default/staging", "edge/lab", "{{item}}"]
+    assert arguments(shown) == {"findings": "{{steps.staging.outputs.parameters.findings}}"}
+
+
+def test_tasks_share_one_template_with_the_documented_account_and_outputs() -> None:
+    built = in_a_dag().to_dict()
+    staging, production, _ = part(built, "all")["dag"]["tasks"]
+    assert (production["depends"], production["template"]) == ("staging", staging["template"])
+    template = part(built, staging["template"])
+    assert template["serviceAccountName"] == "capi-rollout-submitter"
+    assert [each["name"] for each in template["outputs"]["parameters"]] == ["run", "exit-code", "findings"]
+    assert all("default" in each["valueFrom"] for each in template["outputs"]["parameters"]), "also after a failure"
+
+
+INVALID: dict[str, Callable[[], object]] = {
+    "unknown cluster": lambda: rollout(FLEET, "stagign"),
+    "ambiguous cluster": lambda: rollout(FLEET, "lab"),
+    "other namespace": lambda: rollout(FLEET, "edge/staging"),
+    "no cluster": lambda: rollout(FLEET, ""),
+    "unknown parameter": lambda: rollout(FLEET, "staging", {"scoop": "all"}),
+    "unknown parameter with an expression": lambda: rollout(FLEET, "{{item}}", {"scoop": "{{item}}"}),
+    "invalid value": lambda: rollout(FLEET, "staging", {"scope": "some"}),
+    "invalid value beside an expression": lambda: rollout(FLEET, "{{item}}", {"workersTimeout": "soon"}),
+    "parameter for another cluster": lambda: rollout(FLEET, "staging", {"clusterName": "production"}),
+    "invalid name": lambda: rollout(FLEET, "staging", name="roll back"),
+    "no submitter": lambda: rollout(Site.model_validate(CONFIG | {"serviceAccounts": ["guards"]}), "staging"),
+    "mutex of an unknown cluster": lambda: mutex(FLEET, "default/stagign"),
+    "mutex of an ambiguous cluster": lambda: mutex(FLEET, "lab"),
+    "mutex in watch mode": lambda: mutex(FLEET, "default/lab"),
+    "mutex of an expression without a namespace": lambda: mutex(FLEET, "{{item}}"),
+}
+
+
+@pytest.mark.parametrize("case", INVALID)
+def test_invalid_argument_is_a_usage_error(case: str) -> None:
+    with workflow(), Steps(name="all"), pytest.raises(RunError) as raised:
+        INVALID[case]()
+    assert raised.value.exit_code == 2
+
+
+@pytest.mark.parametrize("kind", [Steps, DAG])
+@pytest.mark.parametrize(
+    ("outer", "inner"),
+    [
+        ({"namespace": "mine"}, {}),
+        ({"synchronization": mutex(FLEET, "staging")}, {}),
+        ({}, {"synchronization": mutex(FLEET, "staging")}),
+    ],
+    ids=["other namespace", "mutex of the Workflow", "mutex of the template"],
+)
+def test_step_that_could_never_run_is_refused(kind: Any, outer: Any, inner: Any) -> None:
+    with workflow(**outer), kind(name="all", **inner), pytest.raises(RunError):
+        rollout(FLEET, "staging")
+
+
+def test_step_needs_enclosing_steps_or_a_dag() -> None:
+    with pytest.raises(RunError):
+        rollout(FLEET, "staging")
+    with workflow(), pytest.raises(RunError):
+        rollout(FLEET, "staging")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("cluster", ["shop", "edge/lab", "edge/{{workflow.parameters.name}}"])
+def test_mutex_is_the_one_that_runs_of_the_cluster_take(cluster: str) -> None:
+    of_runs = json.dumps(workflow_template(FLEET)["spec"]["synchronization"])
+    for parameter, value in (("clusterNamespace", "edge"), ("clusterName", cluster.removeprefix("edge/"))):
+        of_runs = of_runs.replace(f"{{{{workflow.parameters.{parameter}}}}}", value)
+    assert workflow(synchronization=mutex(FLEET, cluster)).to_dict()["spec"]["synchronization"] == json.loads(of_runs)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("requested", [[], ["submitter"], ["guards"]], ids=str)
+def test_service_accounts_exist_only_on_request(requested: list[str], parsed: Any) -> None:
+    files = parsed(Site.model_validate(CONFIG | {"serviceAccounts": requested}))
+    accounts = [each["metadata"] for each in files["capi-rollout/rbac.yaml"] if each["kind"] == "ServiceAccount"]
+    for name in ("submitter", "guards"):
+        found = [each["namespace"] for each in accounts if each["name"] == f"capi-rollout-{name}"]
+        assert (found, f"capi-rollout-{name}" in str(files)) == ((["argo"], True) if name in requested else ([], False))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("more", [{}, {"remediation": {"enabled": True}, "backstop": True}], ids=["plain", "rich"])
+def test_service_accounts_have_exactly_the_documented_rights(more: Any, parsed: Any) -> None:
+    rights = granted(parsed(Site.model_validate(CONFIG | more))["capi-rollout/rbac.yaml"])
+    submitter, guards = (
+        {namespace: {each[1:] for each in found} for (account, namespace), found in rights.items() if account == name}
+        for name in ("capi-rollout-submitter", "capi-rollout-guards")
+    )
+    both = {("workflows", "get", ""), ("workflowtemplates", "get", "capi-rollout-orchestrator")}
+    both |= {("workflowtaskresults", verb, "") for verb in ("create", "patch")}
+    assert submitter == {"argo": both | {("workflows", "create", "")}}
+    assert (guards.keys(), guards["argo"]) == ({"argo", "default", "edge"}, both)
+
+    edge = rights["capi-rollout-guards", "edge"]
+    of_capi = {each for each in edge if each[0].endswith("cluster.x-k8s.io")}
+    assert {verb for _, _, verb, _ in of_capi} == {"get", "list", "watch"}
+    assert {kind for _, kind, _, _ in of_capi} >= {"clusters", "machines", "kubeadmcontrolplanes", "metalmachines"}
+    assert {each[1:] for each in edge - of_capi} == {
+        (kind, "get", f"capi-rollout-{name}") for kind in ("leases", "rolloutpermits") for name in ("shop", "lab")
+    }
+
+
+@pytest.mark.parametrize(
+    ("namespace", "name", "starts"),
+    [
+        ("default", "staging", False),
+        ("default", "production", False),
+        ("default", "homelab", True),
+        ("default", "staging-2", True),
+        ("default", "shop", True),
+        ("edge", "shop", False),
+        ("edge", "lab", True),
+        ("edge", "staging", True),
+    ],
+)
+def test_sensor_ignores_only_the_clusters_without_a_trigger(namespace: str, name: str, starts: bool) -> None:
+    (sensor,) = (each for each in trigger(FLEET) if each["kind"] == "Sensor")
+    (lua,) = (each["filters"]["script"] for each in sensor["spec"]["dependencies"] if each["name"].endswith(namespace))
+    owner: Any = {"labels": {"cluster.x-k8s.io/cluster-name": name}}
+    if namespace == "edge":
+        owner = {"labels": None, "ownerReferences": [{"kind": "Cluster", "name": name}]}
+    for old in (None, control_plane(7, **owner), control_plane(8, labels=None)):
+        assert passes(lua, control_plane(8, **owner), old) is starts
+    assert passes(lua, control_plane(labels=None), None) is False
+
+
+def test_backstop_skips_the_clusters_without_a_trigger() -> None:
+    inputs = part(hera_backstop(FLEET)[0].to_dict(), "backstop")["inputs"]["parameters"]
+    (skipped,) = (each["value"] for each in inputs if each["name"] == "skipClusters")
+    assert set(skipped.split(",")) == {"default/staging", "default/production", "edge/shop"}
+
+
+def test_cluster_in_watch_mode_cannot_turn_its_trigger_off(tmp_path: Path) -> None:
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(CONFIG | {"enforce": False}))
+    with pytest.raises(SiteError, match="trigger"):
+        Site.load(tmp_path / "rollout.yaml")
+
+
+@pytest.fixture
+def manual(repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the Python blocks of the manual as one program, in a working directory with a config file for them."""
+    blocks = re.findall(r"```python\n(.*?)```", (repository / "docs/python.md").read_text(encoding="utf-8"), re.DOTALL)
+    monkeypatch.chdir(tmp_path)
+    Path("manual.py").write_text("\n".join(blocks))
+    Path("customize.py").write_text(next(each for each in blocks if "def customize" in each))
+    config = CONFIG | {"clusters": CLUSTERS[:3], "customize": "customize.py:customize"}
+    Path("rollout.yaml").write_text(yaml.safe_dump(config))
+    return tmp_path / "manual.py"
+
+
+@pytest.mark.thorough
+def test_python_blocks_of_the_manual_run_as_written(manual: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(FakeApi()) as api:
+        api.course = [DONE]
+        own_server = partial(workflows.submit, kubeconfig=kubeconfig(Path("config"), api.url))
+        monkeypatch.setattr(workflows, "submit", own_server)
+        names = runpy.run_path(str(manual))
+    assert len(api.posts()) == 3
+    assert names["firmware"].to_dict()["spec"]["synchronization"]["mutexes"][0]["name"] == "default/homelab"
+    assert part(workflow_template("rollout.yaml"), "workers")["nodeSelector"] == {"role": "management"}
+
+    recording = Recording("talos", "v1beta2")
+    recording.down(recording.workers[:2])
+    Path("recorded.json").write_text(json.dumps({"kind": "List", "items": recording.objects}))
+    names["test_two_workers_down"](monkeypatch)
+
+
+@pytest.mark.thorough
+def test_python_blocks_of_the_manual_pass_strict_type_checking(manual: Path, repository: Path) -> None:
+    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", str(manual)]
+    done = subprocess.run(command, cwd=repository, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.thorough
+@pytest.mark.usefixtures("manual")
+@pytest.mark.parametrize("build", [in_steps, in_a_dag, "examples/staged_upgrade.py"])
+def test_argo_lint_accepts_workflows_with_rollout_steps(build: Any, repository: Path, tool: Any) -> None:
+    built = build() if callable(build) else runpy.run_path(str(repository / build))["template"]
+    Path("own.yaml").write_text(built.to_yaml())
+    lint = [tool("argo"), "lint", "--offline", "--strict", "--no-color", "own.yaml"]
+    done = subprocess.run(lint, capture_output=True, text=True)
+    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
