@@ -18,7 +18,10 @@ class _Provider:
 
     look: Remedy
     retire: Step
-    """What keeps the provider from giving the host to another Machine, and from powering it on."""
+    """What keeps the provider from giving the host to another Machine, and from powering it on.
+
+    It also frees the host's object from its owner, or the garbage collector deletes it with the infrastructure object.
+    """
 
 
 def looking_into(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
@@ -65,9 +68,12 @@ def _provider(poll: Poll, machine: Machine, teardown: Teardown) -> _Provider:
     if (teardown.infrastructure.kind, scheme) == ("Metal3Machine", "metal3") and path.count("/") == 2:
         return _metal3(*path.split("/")[:2])
     describe = commands.kubectl(poll, f"describe {commands.resource(teardown.infrastructure)}")
+    retire = (
+        "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
+        "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
+    )
     return _Provider(
-        inspection(f"repair what keeps the provider from releasing the host of {machine.name}", describe),
-        Step("take the host out of the provider's inventory, so that no Machine can claim it and nothing powers it on"),
+        inspection(f"repair what keeps the provider from releasing the host of {machine.name}", describe), Step(retire)
     )
 
 
@@ -88,11 +94,13 @@ def _sidero(teardown: Teardown, server: str) -> _Provider:
 def _metal3(namespace: str, name: str) -> _Provider:
     """Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
 
-    A paused host is neither reconciled nor chosen for a machine.
+    A paused host is neither reconciled nor chosen for a machine. Before 1.14, the Metal3Machine owns its host, which
+    owns its BMC's Secret. A Metal3Machine that is being deleted does not write that reference again.
     """
     kubectl, host = f"kubectl -n {shlex.quote(namespace)}", f"baremetalhost.metal3.io {shlex.quote(name)}"
-    retire = "pause its BareMetalHost, so that Metal3 neither allocates it nor retries the deprovisioning"
+    retire = "pause its BareMetalHost and remove its owner, so that it is not allocated, deprovisioned or deleted"
+    patch = shlex.quote('{"metadata":{"annotations":{"baremetalhost.metal3.io/paused":"lost"},"ownerReferences":null}}')
     return _Provider(
         inspection(f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"),
-        Step(retire, f"{kubectl} annotate {host} baremetalhost.metal3.io/paused=lost --overwrite"),
+        Step(retire, f"{kubectl} patch {host} --type merge -p {patch}"),
     )

@@ -122,7 +122,8 @@ def test_another_hook_of_a_control_plane_is_offered_only_if_its_etcd_hook_is_kno
         ),
         (
             "Metal3Machine", "metal3://hosts/h-1/infra-1",
-            "-n hosts annotate baremetalhost.metal3.io h-1 baremetalhost.metal3.io/paused=lost --overwrite",
+            "-n hosts patch baremetalhost.metal3.io h-1 --type merge -p "
+            '{"metadata":{"annotations":{"baremetalhost.metal3.io/paused":"lost"},"ownerReferences":null}}',
         ),
         ("Metal3Machine", "metal3://0b9e-uid", ""),
         ("MetalMachine", "sidero://--all", ""),
@@ -140,6 +141,19 @@ def test_finalizer_comes_only_after_the_host_has_left_etcd_is_retired_and_is_off
         f"{kind.lower()}.infrastructure.cluster.x-k8s.io", "infra-1",
         "--type", "merge", "-p", '{"metadata":{"finalizers":null}}',
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("kind", "provider_id"),
+    [
+        ("Metal3Machine", "metal3://hosts/h-1/infra-1"),
+        ("Metal3Machine", "metal3://0b9e-uid"),
+        ("HetznerBareMetalMachine", "hcloud://bm-123"),
+    ],
+)
+def test_host_loses_its_owner_before_the_garbage_collector_could_delete_it(kind, provider_id):
+    (force,) = forcing(deleting("w-1", INFRASTRUCTURE, kind=kind, provider_id=provider_id))
+    assert any("ownerReferences" in (step.command or step.text) for step in force.first)
 
 
 def test_etcd_of_a_kubeadm_control_plane_is_checked_without_talosctl():
