@@ -13,5 +13,5 @@ def copies(entry: Entry, reader: Client) -> Copies:
     volumes = local_volumes(reader, nodes)
     state = read_state(reader, entry.namespace, nodes)
     covered = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
-    last = (*last_copies(state, volumes), *blocked_drains(state))
+    last = (*last_copies(state, volumes), *blocked_drains(state, volumes))
     return Copies(covered, last, lifted_budgets(state), tuple(shortages(state)))

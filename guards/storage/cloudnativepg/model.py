@@ -29,6 +29,8 @@ class Cluster:
     hibernated: bool
     guards_primary: bool
     """Whether the operator keeps a PodDisruptionBudget that lets no primary be evicted."""
+    guards_replicas: bool
+    """Whether it keeps another one, which lets only one replica be down."""
     primary: str
     target: str
     """The instance that is to be primary, or `pending` during a failover."""

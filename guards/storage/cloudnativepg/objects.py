@@ -82,13 +82,16 @@ def _starting_since(container: Object | None) -> datetime | None:
 
 def _cluster(item: Object) -> Cluster:
     reported = mapping(item, "status", "instancesReportedState")
+    instances = replicas(item, "spec", "instances")
+    has_budgets, in_maintenance = at(item, "spec", "enablePDB") is not False, _in_maintenance(item)
     return Cluster(
         namespace=required(item, "metadata", "namespace"),
         name=required(item, "metadata", "name"),
         uid=required(item, "metadata", "uid"),
-        instances=replicas(item, "spec", "instances"),
+        instances=instances,
         hibernated=annotation(item, HIBERNATION) == "on",
-        guards_primary=_guards_primary(item),
+        guards_primary=has_budgets and not (in_maintenance and instances == 1),
+        guards_replicas=has_budgets and not in_maintenance and instances >= 3,
         primary=text(item, "status", "currentPrimary"),
         target=text(item, "status", "targetPrimary"),
         switching=text(item, "status", "phase") in ("Switchover in progress", "Failing over"),
@@ -96,10 +99,7 @@ def _cluster(item: Object) -> Cluster:
     )
 
 
-def _guards_primary(cluster: Object) -> bool:
-    """A maintenance window that reuses the claims also lifts the budget of a single instance."""
+def _in_maintenance(cluster: Object) -> bool:
+    """Only a maintenance window that reuses the claims lifts a budget."""
     window = mapping(cluster, "spec", "nodeMaintenanceWindow")
-    lifted = flag(window, "inProgress") and window.get("reusePVC") is not False
-    return at(cluster, "spec", "enablePDB") is not False and not (
-        lifted and replicas(cluster, "spec", "instances") == 1
-    )
+    return flag(window, "inProgress") and window.get("reusePVC") is not False

@@ -15,6 +15,7 @@ STARTUP = timedelta(minutes=2)
 
 On an empty directory the instance manager does not exit. It retries until the startup probe gives up, after an hour.
 """
+SHARED_NODE = "docs/storage.md#several-instances-on-one-node"
 
 
 def instances_on(node: str, state: State, volumes: Iterable[LocalVolume]) -> list[Recorded]:
@@ -56,15 +57,37 @@ def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tup
     return None
 
 
-def blocked_drains(state: State) -> Iterator[LastCopy]:
-    """Yield the Node of each single instance whose budget blocks the drain for ever, wherever its volumes are."""
+def blocked_drains(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+    """Yield each Node whose drain a Cluster's PodDisruptionBudgets would block for ever."""
+    local = {each.volume.claim_uid for each in volumes}
+    pinned = {claim.instance for claim in state.claims if claim.uid in local}
     for cluster in state.clusters:
-        pod = state.pods.get(_primary(cluster))
-        if cluster.instances == 1 and cluster.guards_primary and pod and pod.node and pod.needs_budget:
-            text = f"PostgreSQL Cluster {cluster} has one instance, so its budget blocks the drain of Node {pod.node}"
-            more = safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=2))
-            outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
-            yield LastCopy(pod.node, str(cluster), text, (more, outage), "storage-setup", only_blocks_drain=True)
+        pods = [pod for pod in state.pods.values() if pod.part.owner == cluster.uid and pod.node and pod.needs_budget]
+        for node in sorted({pod.node for pod in pods}):
+            here = {pod.part.instance for pod in pods if pod.node == node}
+            if why := _why_blocked(cluster, here, here & pinned):
+                cause, remedies = why
+                text = f"PostgreSQL Cluster {cluster} has {cause}, so its budget blocks the drain of Node {node}"
+                yield LastCopy(node, str(cluster), text, remedies, "storage-setup", only_blocks_drain=True)
+
+
+def _why_blocked(
+    cluster: Cluster, here: Collection[Instance], pinned: Collection[Instance]
+) -> tuple[str, tuple[Remedy, ...]] | None:
+    """`here` is what one drain must evict. Those that are `pinned` to the Node's disks stay Pending afterwards."""
+    more = safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=cluster.instances + 1))
+    outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
+    if cluster.guards_primary and cluster.instances == 1 and _primary(cluster) in here:
+        return "one instance", (more, outage)
+    pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
+    move = inspection(f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE})", pods)
+    if cluster.guards_primary and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
+        return "all its instances on one Node's disks", (move, outage)
+    if cluster.guards_replicas and len(here) > 1 and pinned:  # a switchover only turns the primary into a replica
+        window = cluster.patch(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
+        text = f"let several replicas of {cluster} be down until the rollout ends, which can block synchronous commits"
+        return "several instances on one Node's disks", (move, Remedy(text, window, Risk.SAFEGUARDS))
+    return None
 
 
 def shortages(state: State) -> Iterator[Shortage]:

@@ -12,14 +12,15 @@ from ci.cluster import render
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.settings import pins
 from tests.system.nodes.client import Gauge, Repeated, Server, Writer
-from tests.system.nodes.lab import Lab, Object, holds, log, manifest, wait_for
+from tests.system.nodes.lab import Lab, Object, execute, holds, log, manifest, wait_for
 from tests.system.nodes.observation import Figures
 from tests.system.nodes.sql import Rows
 
 PORT = 30432
 """The primary's port on every node."""
 WIPED = "{kind: cloudnativepg, disks: wiped, grace: 30s}"
-MOUNT = 'blkid "$1" || mkfs.ext4 -q "$1"; mount "$1" /var/lib/local-volume'
+FOLDER = "/var/lib/local-volume"
+MOUNT = f'blkid "$1" || mkfs.ext4 -q "$1"; mount "$1" {FOLDER}'
 """The script that puts a worker's volume on the disk of its host."""
 
 
@@ -36,14 +37,14 @@ def operator() -> str:
 
 
 @contextmanager
-def running(lab: Lab, instances: int = 3) -> Iterator[None]:
-    """Start DNS, the operator and the database, unless they run. New workers get a volume until the block ends."""
+def running(lab: Lab, instances: int = 3, volumes: int = 1) -> Iterator[None]:
+    """Start DNS, the operator and the database, unless they run. New workers get volumes until the block ends."""
     cluster = replace(lab.workload, namespace="")
     cluster("apply", "-f", "-", stdin=manifest("dns.yaml", image=upgradable.COREDNS))
     cluster("apply", "--server-side", "-f", "-", stdin=operator())
     database = manifest("database.yaml", image=upgradable.POSTGRES, port=PORT, instances=instances)
     wait_for("the operator accepts the database", lambda: cluster("apply", "-f", "-", stdin=database))
-    with closing(Server(lab.api_address, lab.api_tls())) as api, Provisioner(api):
+    with closing(Server(lab.api_address, lab.api_tls())) as api, Provisioner(api, volumes):
         wait_for("the database is healthy", lambda: is_healthy(lab))
         yield
 
@@ -73,30 +74,34 @@ def destroy(lab: Lab, name: str) -> None:
 
 
 class Provisioner(Repeated):
-    """Gives each hostname of a worker one `local` PersistentVolume when it appears, as a static provisioner does."""
+    """Gives each hostname of a worker its `local` PersistentVolumes when it appears, as a static provisioner does."""
 
-    def __init__(self, api: Server) -> None:
+    def __init__(self, api: Server, volumes: int) -> None:
         super().__init__(pause=3)
         self._api = api
+        self._suffixes = ["", *(f"-{number}" for number in range(2, volumes + 1))]
 
     def step(self) -> None:
         known = {each["metadata"]["name"] for each in self._api.call("/api/v1/persistentvolumes")["items"]}
         for node in self._api.call("/api/v1/nodes")["items"]:
             name = node["metadata"]["labels"]["kubernetes.io/hostname"]
-            if "-workers-" in name and name not in known:
-                self._api.call("/api/v1/persistentvolumes", volume(name))
+            for suffix in self._suffixes:
+                if "-workers-" in name and name + suffix not in known:
+                    if suffix:  # the node image has only the first folder
+                        execute("docker", "exec", node["metadata"]["name"], "mkdir", "-p", FOLDER + suffix)
+                    self._api.call("/api/v1/persistentvolumes", volume(name, suffix))
 
 
-def volume(node: str) -> Object:
+def volume(node: str, suffix: str) -> Object:
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
     spec = {
         "storageClassName": "local",
         "capacity": {"storage": "1Gi"},
         "accessModes": ["ReadWriteOnce"],
-        "local": {"path": "/var/lib/local-volume"},
+        "local": {"path": FOLDER + suffix},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
     }
-    return {"metadata": {"name": node}, "spec": spec}
+    return {"metadata": {"name": node + suffix}, "spec": spec}
 
 
 def ready_instances(api: Server) -> int:

@@ -1,5 +1,7 @@
 """Which instances are last copies, what the check accepts, and which rights the accounts get."""
 
+import json
+import shlex
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -7,9 +9,10 @@ import pytest
 
 from guards.checks.expression import Expression
 from guards.shared.check_specs import ObjectCheck
+from guards.shared.remedies import Risk
 from guards.shared.sentences import advised
 from guards.storage.cloudnativepg.profile import profile
-from guards.storage.copies import Copies, copies_of
+from guards.storage.copies import Copies, LastCopy, copies_of
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, ready
 
 
@@ -43,7 +46,7 @@ LAST = {
 def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_node(case: str) -> None:
     nodes, change, expected, text = LAST[case]
     change(world := World().cluster(*nodes.split()))
-    last = copies(world).last
+    last = [each for each in copies(world).last if each.rule == "last-copy"]
     assert [f"{each.node}:{each.name.removeprefix('db/')}" for each in last] == expected.split()
     assert all(text in advised(each.text, each.remedies) for each in last)
     assert all(each.remedies[0].command.startswith("kubectl -n db") for each in last)
@@ -91,6 +94,65 @@ def test_a_single_instance_on_a_dead_node_does_not_block_the_drain_that_repairs_
     world.objects["clusters", "pg"]["spec"]["enablePDB"] = True
     world.objects["pods", "pg-1"][part] |= fields
     assert [each.rule for each in copies(world).last] == ["last-copy"]
+
+
+WINDOW = {"nodeMaintenanceWindow": {"inProgress": True, "reusePVC": True}}
+
+
+def undrainable(world: World) -> list[LastCopy]:
+    return [each for each in copies(world).last if each.rule == "storage-setup" and each.only_blocks_drain]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "spec", "held"),
+    [
+        ("w1 w2 w3", {}, ""),
+        ("w1 w2", {}, ""),
+        ("w1 w1 w2", {}, "w1"),
+        ("w2 w1 w1", {}, "w1"),
+        ("w1 w1 w2 w2 w3", {}, "w1 w2"),
+        ("w1 w1 w2", {"enablePDB": False}, ""),
+        ("w1 w1 w2", WINDOW, ""),
+        ("w1 w1 w2", {"nodeMaintenanceWindow": {"inProgress": True, "reusePVC": False}}, "w1"),
+        ("w1 w1", {}, "w1"),
+        ("w1 w1 w1", WINDOW, "w1"),
+        ("w1 w1", {"enablePDB": False}, ""),
+    ],
+)
+def test_instances_that_share_a_nodes_disks_hold_it_while_a_budget_would_block(nodes: str, spec: dict, held: str):
+    world = World().cluster(*nodes.split())
+    world.objects["clusters", "pg"]["spec"] |= spec
+    assert [(each.node, each.name) for each in undrainable(world)] == [(node, "db/pg") for node in held.split()]
+
+
+@pytest.mark.parametrize(("nodes", "patch"), [("w1 w1 w2", WINDOW), ("w1 w1 w1", {"enablePDB": False})])
+def test_the_offered_patch_gives_up_no_more_budgets_than_it_must_and_ends_the_hold(nodes: str, patch: dict) -> None:
+    world = World().cluster(*nodes.split())
+    (found,) = undrainable(world)
+    (lifting,) = (each for each in found.remedies if each.loss is not Risk.NOTHING)
+    assert json.loads(shlex.split(lifting.command)[-1]) == {"spec": patch}
+    world.objects["clusters", "pg"]["spec"] |= patch
+    assert undrainable(world) == []
+
+
+@pytest.mark.parametrize(("movable", "held"), [("pg-1 pg-2", []), ("pg-1", ["w1"])])
+def test_instances_on_one_node_block_nothing_if_both_can_start_elsewhere(movable: str, held: list[str]) -> None:
+    world = World().cluster("w1", "w1", "w2")
+    for instance in movable.split():
+        for claim in (instance, f"{instance}-wal"):
+            world.claim(claim, {"csi": {}}, world.owned(instance))
+    assert [each.node for each in undrainable(world)] == held
+
+
+def test_instances_of_different_clusters_may_share_a_node() -> None:
+    assert undrainable(World().cluster("w1", "w2", "w3").cluster("w1", "w2", "w3", name="other")) == []
+
+
+def test_instances_on_a_dead_node_do_not_block_the_drain_that_repairs_it() -> None:
+    world = World().cluster("w2", "w1", "w1")
+    for pod in ("pg-2", "pg-3"):
+        world.objects["pods", pod]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    assert undrainable(world) == []
 
 
 def test_only_the_claims_that_an_existing_cluster_controls_are_covered() -> None:
