@@ -1,6 +1,8 @@
 """The result of the step before a machine: a system's record, bound to the entry, the Machine and its Node."""
 
+import base64
 import json
+import zlib
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 
@@ -11,6 +13,7 @@ from guards.shared.storage import Entry
 from guards.storage.steps import Record, Refused
 
 VERSION = 1
+_COMPRESSED = "zlib:"
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,12 +29,14 @@ class Receipt:
     record: Record
 
     def text(self) -> str:
-        """Return the receipt as JSON. Raises Refused if the run would not store it."""
+        """Return the receipt as JSON, compressed only if it must be. Raises Refused if the run would not store it."""
         text = json.dumps(asdict(self), separators=(",", ":"))
+        if len(text) > LONGEST_RESULT:
+            text = _COMPRESSED + base64.b64encode(zlib.compress(text.encode(), 9)).decode()
         if len(text) > LONGEST_RESULT:
             raise Refused(
                 f"the record of Node {self.node} has {len(text)} bytes, but a run stores only {LONGEST_RESULT}; "
-                "move some volumes to other Nodes",
+                "see docs/storage.md#many-databases-on-one-node",
                 final=True,
             )
         return text
@@ -48,8 +53,8 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
     if not values["prepared"]:
         raise Refused(f"{subject} is missing, as after a removal without a permit", final=True)
     try:
-        receipt = TypeAdapter(Receipt).validate_json(values["prepared"], strict=True)
-    except ValueError:
+        receipt = TypeAdapter(Receipt).validate_json(_expanded(values["prepared"]), strict=True)
+    except (ValueError, zlib.error):
         raise Refused(f"{subject} is unreadable", final=True) from None
     if receipt.version != VERSION:
         raise Refused(f"{subject} has version {receipt.version}, but this release reads {VERSION}", final=True)
@@ -57,3 +62,9 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
         seen = f"{receipt.entry} on {receipt.machine} (Node {receipt.node}) of {receipt.cluster}"
         raise Refused(f"{subject} is another one, of {seen}", final=True)
     return receipt
+
+
+def _expanded(text: str) -> str | bytes:
+    if text.startswith(_COMPRESSED):
+        return zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED), validate=True))
+    return text

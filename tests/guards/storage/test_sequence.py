@@ -4,6 +4,7 @@ import json
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from uuid import NAMESPACE_OID, uuid5
 
 import pytest
 
@@ -260,6 +261,8 @@ def test_a_node_with_the_old_name_that_is_not_the_old_machine_does_not_hold_the_
         ("", "is missing"),
         ("osd.1 osd.2", "is unreadable"),
         ('{"disks": ["a"]}', "is unreadable"),
+        ("zlib:not base64", "is unreadable"),
+        ("zlib:eNqr", "is unreadable"),
         ({"version": 2}, "has version 2"),
         ({"machine": "w-2"}, "is another one"),
         ({"node": "other"}, "is another one"),
@@ -282,7 +285,7 @@ def test_record_outlives_a_correction_of_disks_and_grace():
 
 
 def test_record_that_the_run_cannot_store_fails_before_anything_is_prepared():
-    world = World(disks=[f"disk-{number}" for number in range(400)])
+    world = World(disks=[str(uuid5(NAMESPACE_OID, str(number))) for number in range(400)])
     with pytest.raises(Refused, match="stores only 4096"):
         world.before()
     assert not world.flagged

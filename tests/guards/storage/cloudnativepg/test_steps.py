@@ -4,10 +4,12 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
+from uuid import NAMESPACE_OID, uuid5
 
 import pytest
 
 from guards.storage.cloudnativepg import steps
+from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
 from guards.storage.steps import FRESH, Call, Record, Refused
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
@@ -285,3 +287,23 @@ def test_a_kept_instance_holds_until_it_is_back_and_prints_the_manual_steps(way_
     way_out(world)
     steps.await_return(world.call(entry=KEPT), record)
     assert world.deleted == []
+
+
+class WithRealUids(World):
+    def add(self, plural, name, namespace="", head=None, **rest):
+        uid = str(uuid5(NAMESPACE_OID, f"{plural}/{name}"))
+        return super().add(plural, name, namespace, {"uid": uid} | (head or {}), **rest)
+
+
+@pytest.mark.parametrize(("databases", "is_json"), [(10, True), (25, False)])
+def test_the_documented_number_of_databases_fits_into_a_stored_record(databases: int, is_json: bool) -> None:
+    """An earlier release can read only plain JSON, so a record that fits stays that."""
+    world = WithRealUids()
+    for number in range(databases):
+        world.cluster("w1", "w2", "w3", name=f"app{number}-postgres")
+    values = {"namespace": "default", "cluster": "homelab", "machine": "homelab-workers-abcde-fghij", "node": "w2"}
+    uid = world.objects["nodes", "w2"]["metadata"]["uid"]
+    receipt = Receipt(VERSION, *owner(WIPED, values), uid, uid[::-1], steps.record(world.call()))
+    assert len(receipt.record["instances"]) == databases
+    assert receipt.text().startswith("{") is is_json
+    assert read_receipt(WIPED, values | {"prepared": receipt.text()}) == receipt
