@@ -2,13 +2,14 @@
 
 Each key is the first minor version of Kubernetes 1 whose programs were seen to refuse the names. A flag that is only
 deprecated or hidden is not listed. The programs of 1.26 to 1.28 were not tried, so what they removed or locked is under
-29, and 24 also stands for 1.23. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
+29, and 24 also stands for 1.23. The names under 37 come from Kubernetes' source and release notes instead, and may be
+incomplete. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
 """
 
 from guards.talos.versions import Minor
 
 NEWEST: Minor = (1, 36)
-"""The newest version that the table covers."""
+"""The newest version that the table is known to cover completely. A newer one is also reported as not checked."""
 API_SERVER, CONTROLLER_MANAGER = "kube-apiserver", "kube-controller-manager"
 SCHEDULER, KUBELET = "kube-scheduler", "kubelet"
 
@@ -40,6 +41,7 @@ _FLAGS = {
             "cloud-provider-gce-lb-src-cidrs horizontal-pod-autoscaler-downscale-delay "
             "horizontal-pod-autoscaler-upscale-delay volume-host-allow-local-loopback volume-host-cidr-denylist"
         ),
+        37: "concurrent-service-syncs",
     },
     SCHEDULER: {
         24: (
@@ -68,6 +70,12 @@ _FLAGS = {
         31: "iptables-drop-bit iptables-masquerade-bit keep-terminated-pod-volumes",
         34: "cloud-config register-schedulable",
         35: "pod-infra-container-image",
+        37: (
+            "application-metrics-count-limit boot-id-file container-hints containerd containerd-namespace "
+            "enable-load-reader event-storage-age-limit event-storage-event-limit global-housekeeping-interval "
+            "log-cadvisor-usage machine-id-file storage-driver-buffer-duration storage-driver-db storage-driver-host "
+            "storage-driver-password storage-driver-secure storage-driver-table storage-driver-user"
+        ),
     },
 }
 _GATES = {
@@ -129,6 +137,15 @@ _GATES = {
         "CSIMigrationPortworx HonorPVReclaimPolicy InPlacePodVerticalScalingAllocatedStatus "
         "InTreePluginPortworxUnregister MemoryManager ServiceTrafficDistribution StructuredAuthorizationConfiguration "
         "TopologyAwareHints WatchFromStorageWithoutResourceVersion"
+    ),
+    37: (
+        "APIServerTracing AnonymousAuthConfigurableEndpoints AnyVolumeDataSource AuthorizeNodeWithSelectors "
+        "AuthorizeWithSelectors BtreeWatchCache ConsistentListFromCache GangScheduling JobBackoffLimitPerIndex "
+        "JobPodReplacementPolicy JobSuccessPolicy LogarithmicScaleDown OrderedNamespaceDeletion "
+        "PodLifecycleSleepAction PodLifecycleSleepActionAllowZero PreventStaticPodAPIReferences "
+        "RelaxedDNSSearchValidation ResilientWatchCacheInitialization RetryGenerateName SchedulerQueueingHints "
+        "SidecarContainers StreamingCollectionEncodingToJSON StreamingCollectionEncodingToProtobuf "
+        "StructuredAuthenticationConfiguration WorkloadAwarePreemption"
     ),
 }
 _LOCKED_ON = {
@@ -199,6 +216,10 @@ _LOCKED_ON = {
         "ProcMountType SELinuxChangePolicy SELinuxMountReadWriteOncePod TopologyManagerPolicyOptions "
         "UserNamespacesSupport VolumeAttributesClass"
     ),
+    37: (
+        "DRAExtendedResource DRAPrioritizedList DRAResourceClaimDeviceStatus HostnameOverride NodeDeclaredFeatures "
+        "WatchCacheInitializationPostStartHook"
+    ),
 }
 _LOCKED_OFF = {
     29: "ExperimentalHostUserNamespaceDefaulting",
@@ -206,11 +227,13 @@ _LOCKED_OFF = {
     33: "WatchFromStorageWithoutResourceVersion",
     35: "AllowOverwriteTerminationGracePeriodSeconds",
     36: "GitRepoVolumeDriver SeparateCacheWatchRPC",
+    37: "DeclarativeValidationTakeover",
 }
 _PLUGINS = {
     25: "PodSecurityPolicy",
     30: "SecurityContextDeny",
     31: "PersistentVolumeLabel",
+    37: "PodGroupWorkloadExists",
 }
 
 REMOVED_FLAGS = {component: _since(names) for component, names in _FLAGS.items()}

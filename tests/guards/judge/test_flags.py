@@ -70,6 +70,13 @@ def refused(machine: Successor) -> list[str]:
         (SCHEDULER, "feature-gates", "SidecarContainers=false", 32, "SidecarContainers"),
         (KUBELET, "pod-infra-container-image", "pause", 34, "pod-infra-container-image"),
         (KUBELET, "feature-gates", "KMSv2=${ON}", 31, "KMSv2"),
+        (API, "feature-gates", "AnyVolumeDataSource=true", 36, "AnyVolumeDataSource"),
+        (API, "feature-gates", "DeclarativeValidationTakeover=true", 36, "DeclarativeValidationTakeover"),
+        (API, "disable-admission-plugins", "PodGroupWorkloadExists", 36, "PodGroupWorkloadExists"),
+        (MANAGER, "concurrent-service-syncs", "2", 36, "concurrent-service-syncs"),
+        (KUBELET, "containerd", "/run/containerd/containerd.sock", 36, "containerd"),
+        (KUBELET, "feature-gates", "SidecarContainers=true", 36, "SidecarContainers"),
+        (KUBELET, "feature-gates", "HostnameOverride=false", 36, "HostnameOverride"),
     ],
 )
 def test_a_setting_is_refused_from_the_first_version_that_does_not_start_with_it(
