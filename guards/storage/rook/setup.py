@@ -1,6 +1,6 @@
 """What in an installation of Rook would stop a step, or keep Ceph from ever becoming healthy. No I/O."""
 
-import json
+import shlex
 from collections.abc import Iterable, Iterator
 
 from guards.shared.remedies import Remedy, Risk, inspection, safe
@@ -19,19 +19,23 @@ def missing_toolbox(namespace: str) -> Obstacle:
 
 
 def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
-    """The chart's default keys raise warnings that no waiting ends. Rook lists muted codes too."""
-    if health.status == "HEALTH_WARN" and health.codes and all(e.startswith("AUTH_INSECURE_") for e in health.codes):
-        codes = ", ".join(health.codes)
-        muted = {"spec": {"healthCheck": {"muteHealthWarning": {code: {"policy": "mute"} for code in health.codes}}}}
-        patch = f"patch cephcluster {health.cluster} --type=merge -p '{json.dumps(muted, separators=(',', ':'))}'"
-        detail = ceph_command(namespace, "health detail")
-        remedies = (
-            inspection("see which keys or settings Ceph objects to, and replace them", detail),
-            Remedy(
-                "mute these warnings, also in the chart's values", f"kubectl -n {namespace} {patch}", Risk.SAFEGUARDS
-            ),
+    """The chart's default keys raise warnings and errors that no waiting ends. Rook lists muted codes too.
+
+    Only warnings are offered for muting, and with Ceph's own command: the CephCluster's field for that is silently
+    dropped before Rook 1.19.10 and 1.20.2.
+    """
+    only_keys = bool(health.codes) and all(code.startswith("AUTH_INSECURE_") for code in health.codes)
+    if not only_keys or health.status not in ("HEALTH_WARN", "HEALTH_ERR"):
+        return
+    detail = ceph_command(namespace, "health detail")
+    remedies = [inspection("see which keys or settings Ceph objects to, and replace them", detail)]
+    if health.status == "HEALTH_WARN":
+        mute = " && ".join(
+            ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.codes
         )
-        yield health.cluster, f"Ceph in {namespace} reports {codes}, which holds the rollout and does not end", remedies
+        remedies.append(Remedy("mute these warnings", mute, Risk.SAFEGUARDS))
+    cause = f"Ceph in {namespace} reports {', '.join(health.codes)}, which holds the rollout and does not end"
+    yield health.cluster, cause, tuple(remedies)
 
 
 def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:

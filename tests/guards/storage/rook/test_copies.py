@@ -117,7 +117,13 @@ def test_portable_osds_need_no_step_and_so_no_toolbox() -> None:
 def test_only_warnings_about_keys_are_offered_for_muting(health: str, codes: list[str], held: bool) -> None:
     ceph = {"health": health, "details": {code: {} for code in codes}}
     commands = obstacles(CephCluster=[{"metadata": {"name": "ceph"}, "status": {"ceph": ceph}}]).values()
-    assert ['{"AUTH_INSECURE_CLIENT_KEY_TYPE":{"policy":"mute"}}' in each for each in commands] == [True] * held
+    assert ["-- ceph health mute AUTH_INSECURE_CLIENT_KEY_TYPE --sticky" in each for each in commands] == [True] * held
+
+
+def test_errors_about_keys_are_reported_but_not_offered_for_muting() -> None:
+    ceph = {"health": "HEALTH_ERR", "details": {"AUTH_INSECURE_SERVICE_TICKETS": {}, "AUTH_INSECURE_KEYS_ALLOWED": {}}}
+    (commands,) = obstacles(CephCluster=[{"metadata": {"name": "ceph"}, "status": {"ceph": ceph}}]).values()
+    assert ("health detail" in commands, "health mute" in commands) == (True, False)
 
 
 @pytest.mark.parametrize(
