@@ -15,6 +15,7 @@ from guards.storage.longhorn.state import State, Volume
 
 _DEFAULT = "block-if-contains-last-replica"
 _EVICTS_ALL, _EVICTS_LAST = "block-for-eviction", "block-for-eviction-if-contains-last-replica"
+_IF_STOPPED = "allow-if-replica-is-stopped"
 
 
 def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCopy]:
@@ -28,6 +29,10 @@ def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCop
             text = "has its last replica here, which blocks the drain"
             found = hold(copies.pop(), volume, text, spread(state, volume), _outage(state, volume))
             yield found if kept and policy in ("", _DEFAULT) else _as_setup(found)
+        elif len(copies) == 1 and policy == _IF_STOPPED and volume.state != "detached" and not volume.strict_local:
+            text = "has its last replica here, which blocks the drain while a workload on another Node can run it"
+            stop = Remedy(f"accept that {volume} is unavailable, and stop its workload", loss=Risk.SAFEGUARDS)
+            yield _as_setup(hold(copies.pop(), volume, text, spread(state, volume), stop))
         elif policy == _EVICTS_ALL:
             text = f"has no Node to move a replica to, so with the {DRAIN_POLICY} {policy} the drain never ends"
             fix = safe(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", _setting(state, _DEFAULT))
@@ -52,7 +57,7 @@ def _outage(state: State, volume: Volume) -> Remedy:
     """A workload that can move would start the replica again from another Node."""
     first = () if volume.strict_local else (Step(f"stop the workload of {volume}"),)
     text = f"accept that {volume} is unavailable, and allow the drain"
-    return Remedy(text, _setting(state, "allow-if-replica-is-stopped"), Risk.SAFEGUARDS, first)
+    return Remedy(text, _setting(state, _IF_STOPPED), Risk.SAFEGUARDS, first)
 
 
 def _setting(state: State, policy: str) -> str:

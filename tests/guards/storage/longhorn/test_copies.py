@@ -166,6 +166,8 @@ def test_eviction_holds_the_machines_of_a_volume_that_has_nowhere_to_go(disks, n
         ("block-for-eviction-if-contains-last-replica", "strict-local", True),
         ("block-for-eviction", "strict-local", True),
         ("allow-if-replica-is-stopped", "strict-local", False),
+        ("allow-if-replica-is-stopped", "disabled", True),
+        ("allow-if-replica-is-stopped", "best-effort", True),
         ("always-allow", "disabled", False),
     ],
 )
@@ -174,6 +176,17 @@ def test_last_replica_that_blocks_the_drain_is_reported_apart_from_its_loss(poli
     world.add(SETTING, "node-drain-policy", value=policy)
     world.volume("solo", "w1", dataLocality=locality)
     assert (held(world), held(world, "storage-setup")) == (["w1 app/solo"], ["w1 app/solo"] * blocked)
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize(
+    ("nodes", "state", "blocked"), [("w1", "attached", True), ("w1", "detached", False), ("w1 w2", "attached", False)]
+)
+def test_policy_that_allows_a_stopped_replica_still_blocks_for_a_last_one_in_use(disks, nodes, state, blocked) -> None:
+    world = World(disks)
+    world.add(SETTING, "node-drain-policy", value="allow-if-replica-is-stopped")
+    world.volume("data", *nodes.split(), state=state)
+    assert held(world, "storage-setup") == ["w1 app/data"] * blocked
 
 
 def test_copies_are_missing_from_the_wipe_until_the_rebuild_but_never_of_a_blank_volume() -> None:
