@@ -197,6 +197,10 @@ case(
 )
 case(Metal3, "spare reserved for another pool", UNHEALTHY, spare, edit("spare", "metadata", labels={REUSE: "md-other"}),
      rule="match", of="w-1")  # fmt: skip
+FOR_THE_CLUSTER = edit("spare", "spec", consumerRef={"kind": "Cluster", "name": "homelab"})
+case(Metal3, "spare reserved by Metal3 1.14", UNHEALTHY, spare, FOR_THE_CLUSTER,
+     edit("spare", "metadata", labels={REUSE: f"md-{WORKERS}"}))  # fmt: skip
+case(Metal3, "spare that a Cluster consumes", UNHEALTHY, spare, FOR_THE_CLUSTER, rule="match", of="w-1")
 case(Metal3, "nodeReuse", rival, reusing(OLD, *NEW.values()))
 case(Metal3, "nodeReuse only in the old template", rival, reusing(OLD), rule="contention", of=CP_HOSTS)
 case(Metal3, "nodeReuse, old template pruned", rival, reusing(*NEW.values()),
