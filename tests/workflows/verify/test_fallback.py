@@ -138,6 +138,17 @@ def test_program_gets_neither_our_environment_nor_git(tmp_path: Path, monkeypatc
     assert program.run([script(tmp_path / "k", 'command -v git; echo "[$TOKEN]"')], {}, "k0") == "[]\n"
 
 
+def test_kuberlr_finds_what_it_has_downloaded_and_has_no_mirror(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    kuberlr = [script(tmp_path / "kubectl", 'echo "$KUBERLR_KUBEMIRRORURL ${KUBERLR_SYSTEMPATH-unset}"')]
+    assert program.run(kuberlr, {}, "k0") == "none: unset\n"
+    (tmp_path / ".kuberlr/linux-amd64").mkdir(parents=True)
+    (tmp_path / ".kuberlr/linux-amd64/kubectl1.36.3").touch()
+    assert program.run(kuberlr, {}, "k0") == f"none: {tmp_path}/.kuberlr/linux-amd64\n"
+
+
 @pytest.mark.parametrize("text", [f"exec {shutil.which('sleep')} 20", "echo 123456789", "echo hunter2 >&2; exit 1"])
 def test_time_and_output_are_limited_and_errors_are_not_quoted(
     text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -54,7 +54,7 @@ def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
             code = subprocess.call(  # noqa: S603
                 (*command, f"./{folder}"),
                 cwd=scratch,
-                env=own,
+                env=own | _for_kuberlr(),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.DEVNULL,
@@ -71,3 +71,14 @@ def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
     if len(printed) > MOST:
         raise Failed(f"{name} prints more than {MOST:,} bytes")
     return printed.decode(errors="replace")
+
+
+def _for_kuberlr() -> dict[str, str]:
+    """Rancher Desktop's kubectl is kuberlr. With an empty HOME, it would download a kubectl for every build.
+
+    These settings name the programs that it has already downloaded, and a mirror to which no request can be sent.
+    """
+    settings = {"KUBERLR_KUBEMIRRORURL": "none:"}
+    if downloaded := sorted(Path(os.path.expanduser("~/.kuberlr")).glob("*/kubectl*")):
+        settings["KUBERLR_SYSTEMPATH"] = str(downloaded[0].parent)
+    return settings
