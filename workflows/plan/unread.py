@@ -16,7 +16,7 @@ from workflows.verify.rules.appliers import OTHERS
 from workflows.verify.rules.changes import both, diff, differences
 from workflows.verify.rules.class_changes import Seen
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import referred, templates_of
+from workflows.verify.rules.references import inline_templates_of, referred, templates_of
 from workflows.verify.tree import PLACEHOLDER, Tree
 from workflows.yamls.located import Node
 
@@ -88,13 +88,14 @@ def _topology_inputs(seen: Seen, spec: Node) -> dict[str, Any]:
     for field in ("machineDeployments", "machinePools"):
         for pool in spec.items("workers", field):
             evaluated = field == "machineDeployments" and of_class
-            keys = ("variables",) if evaluated else ("variables", "class")
+            keys = ("variables", "version") if evaluated else ("variables", "version", "class")
             holds = pool.entries("metadata", "annotations").keys() & _HOLDS
             found[f"pool {pool.text('name')}"] = [holds, *(_plain(pool, key) for key in keys)]
     if of_class is None:
         return found | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
     parts = ("patches",), ("variables",), ("workers", "machinePools")
     found["its ClusterClass"] = [_plain(of_class.root, "spec", *path) for path in parts]
+    found["an inline template of its class"] = inline_templates_of(of_class)
     for (pool_class, part), reference in templates_of(of_class).items():
         if not pool_class and part != "infrastructure":
             template = topology.there(seen.tree, seen.applier, reference)

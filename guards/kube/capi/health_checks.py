@@ -44,6 +44,9 @@ def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
             written = text(row, "timeout")
             given = go_duration(item, written, (*checks, "timeout")) if written else seconds(row, "timeoutSeconds")
             yield given or timedelta(0)
+    for row in items(item, *checks, "unhealthyExpressions"):  # CEL is not evaluated, so it may hold at once
+        if any(name in str(row) for name in _LOST_IN_A_REBOOT):
+            yield timedelta(0)
 
 
 def _startup(item: Object, version: str) -> timedelta | None:

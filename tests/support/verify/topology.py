@@ -89,3 +89,10 @@ TREE = {"lab.yaml": CLUSTER, "class.yaml": CLASS, **{f"{name}.yaml": text for na
 def changed(file: str, old: str, new: str) -> dict[str, str]:
     assert old in TREE[file]
     return {file: TREE[file].replace(old, new)}
+
+
+def inline(talos: str) -> dict[str, str]:
+    """Return the ClusterClass with its pool's bootstrap template inside it."""
+    kind = f"apiVersion: {BOOTSTRAP}, kind: TalosConfigTemplate"
+    template = f"template: {{{kind}, spec: {{template: {{spec: {{talosVersion: {talos}}}}}}}}}"
+    return changed("class.yaml", f"templateRef: {{{kind}, name: config}}", template)

@@ -132,6 +132,12 @@ UNREAD: dict[str, tuple[Manifests, Manifests, str]] = {
         topology.changed("lab.yaml", "    version:", "    variables: [{name: disk, value: sdb}]\n    version:"),
         "Cluster default/lab",
     ),
+    "pool-version": (
+        topology.TREE,
+        topology.changed("lab.yaml", "- name: two", "- version: v1.36.0\n        name: two"),
+        "Cluster default/lab",
+    ),
+    "inline-template": (topology.TREE | topology.inline("v1.13"), topology.inline("v1.14"), "Cluster default/lab"),
 }
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.verify.topology import CLASS, CLUSTER, OLD_CLASS, TEMPLATES, TREE, changed, config
+from tests.support.verify.topology import CLASS, CLUSTER, OLD_CLASS, TEMPLATES, TREE, changed, config, inline
 from tests.support.verify.trees import compared, line_of, ruled, said, written
 from workflows.verify.findings import Finding
 from workflows.verify.rules.appliers import unread
@@ -46,6 +46,7 @@ MATCHES = "definitions: [{{selector: {{matchResources: {{{0}}}}}}}]"
     ("change", "why"),
     [
         ({"class.yaml": ""}, "that is not in this tree"),
+        (inline("v1.13"), "inline templates of ClusterClass default/metal"),
         (changed("lab.yaml", "class: small\n      - name: two", "class: big\n      - name: two"), "ClusterClass default/metal has no class big"),
         ({"class.yaml": CLASS + PATCH.format("external: {generatePatchesExtension: x}")}, "may change templates and strategies (disk)"),
         ({"class.yaml": CLASS + PATCH.format(MATCHES.format("controlPlane: true"))}, "may change templates"),

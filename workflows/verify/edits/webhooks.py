@@ -82,7 +82,7 @@ def _of_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
         yield from _of_talos_control_plane(spec)
     for path in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
         for taints in (each for each in ((*path, "taints"), (*path, "spec", "taints")) if at(spec, *each)):
-            yield _gated(("spec", *taints), "MachineTaintPropagation")
+            yield _gated(("spec", *taints), "MachineTaintPropagation, which is off by default before 1.15")
 
 
 def _gated(path: Path, gate: str) -> Objection:

@@ -63,8 +63,27 @@ def referred(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
 def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
     """Return a ClusterClass's template references, by (pool class or "", role of the template).
 
-    v1beta1 nests a pool's templates one level deeper, and uses `ref` instead of `templateRef`.
+    v1beta1 uses `ref` instead of `templateRef`.
     """
+    return {
+        which: reference
+        for which, path in _template_paths(cluster_class).items()
+        for field in ("ref", "templateRef")
+        for reference in _reference(cluster_class, *path, field)
+    }
+
+
+def inline_templates_of(cluster_class: Object) -> dict[tuple[str, str], object]:
+    """Return the machines' templates that a ClusterClass contains itself, as Cluster API 1.15 allows."""
+    return {
+        which: template.plain()
+        for which, path in _template_paths(cluster_class).items()
+        if which != ("", "infrastructure") and (template := cluster_class.root.at(*path, "template"))
+    }
+
+
+def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | int, ...]]:
+    """v1beta1 nests a pool's templates one level deeper."""
     paths: dict[tuple[str, str], tuple[str | int, ...]] = {
         ("", "infrastructure"): ("spec", "infrastructure"),
         ("", "controlPlane"): ("spec", "controlPlane"),
@@ -74,12 +93,7 @@ def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
         inside = ("template",) if pool.at("template") else ()
         for which in ("bootstrap", "infrastructure"):
             paths[pool.text("class"), which] = ("spec", "workers", "machineDeployments", number, *inside, which)
-    return {
-        which: reference
-        for which, path in paths.items()
-        for field in ("ref", "templateRef")
-        for reference in _reference(cluster_class, *path, field)
-    }
+    return paths
 
 
 def secrets_of(item: Object) -> Iterator[str]:

@@ -12,7 +12,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object
-from workflows.verify.rules.references import Reference, templates_of
+from workflows.verify.rules.references import Reference, inline_templates_of, templates_of
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node, written
 
@@ -72,6 +72,8 @@ def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
         return
     for name in dict.fromkeys(pool.text("class") for pool in pools_of(cluster) if pool_class(found, pool) is None):
         yield f"{found} has no class {name} of MachineDeployments"
+    if inline_templates_of(found):
+        yield f"the inline templates of {found} are not read"
     if patches := [patch.text("name") for patch in found.root.items("spec", "patches") if _touches_machines(patch)]:
         yield f"patches of {found} may change templates and strategies ({few(patches)})"
 

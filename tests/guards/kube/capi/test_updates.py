@@ -82,6 +82,8 @@ NODE = [check("Ready", "Unknown", timeoutSeconds=300), check("Ready", "False", t
         ("v1beta2", {"checks": {"unhealthyNodeConditions": NODE}}, 300),
         ("v1beta2", {"checks": {"unhealthyMachineConditions": [check("NodeReady", "Unknown", timeoutSeconds=0)]}}, 0),
         ("v1beta2", {"checks": {"unhealthyNodeConditions": [check("DiskPressure", "True", timeoutSeconds=5)]}}, None),
+        ("v1beta2", {"checks": {"unhealthyExpressions": [{"expression": "node.has_condition('Ready', 'False')"}]}}, 0),
+        ("v1beta2", {"checks": {"unhealthyExpressions": [{"expression": "node.has_condition('Hot', 'True')"}]}}, None),
         ("v1beta1", {"unhealthyConditions": [check("Ready", "Unknown", timeout="5m0s")]}, 300),
     ],
 )
