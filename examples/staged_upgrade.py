@@ -4,7 +4,8 @@ If staging's first new machine never becomes Ready, the Workflow reverts the com
 docs/python.md#a-commit-that-undoes-itself has the setup.
 
     python staged_upgrade.py | kubectl apply -f -
-    argo submit -n argo --from workflowtemplate/staged-upgrade -p commit=$(git rev-parse HEAD) -p url=https://...
+    argo submit -n argo --from workflowtemplate/staged-upgrade -p url=https://... \\
+        -p commit=$(git rev-parse HEAD) -p previous=THE_COMMIT_THAT_THE_CLUSTERS_RUN
 """
 
 from hera.workflows import DAG, Env, Parameter, Resource, Script, SecretEnv, Task, WorkflowTemplate, models, script
@@ -49,22 +50,28 @@ def first_machine_failed() -> None:
     new = [each for each in staging.machines() if each.created_at >= datetime.fromisoformat(os.environ["SINCE"])]
     if len(new) != 1 or not new[0].never_ready:
         raise SystemExit("This is not a first machine that never became Ready, so a person must decide.")
+    minors = {tuple(each.version.split(".")[:2]) for each in staging.machines() if each.scope == "control-plane"}
+    if len(minors) > 1:
+        raise SystemExit("The commit changes the control plane's minor version, which cannot be downgraded.")
 
 
 revert = Script(
     name="revert",
     image="docker.io/alpine/git",  # any image with git and sh; pin it
     command=["sh", "-eu"],
-    env=[Env(name="COMMIT", value=COMMIT), SecretEnv(name="REMOTE", secret_name="gitops-remote", secret_key="url")],
+    env=[
+        Env(name="COMMIT", value=COMMIT),
+        Env(name="PREVIOUS", value="{{workflow.parameters.previous}}"),
+        SecretEnv(name="REMOTE", secret_name="gitops-remote", secret_key="url"),
+    ],
     outputs=[Parameter(name="revision", value_from=models.ValueFrom(path="/tmp/revision"))],
     source=r"""
 refuse() { echo "Not reverted: $1"; exit 1; }
-minors() { git diff HEAD^ HEAD | grep -i "^$1.*version" | grep -Eo '1\.[0-9]+' || true; }
 git clone --quiet "$REMOTE" /tmp/repository
 cd /tmp/repository
 [ "$(git rev-parse HEAD)" = "$COMMIT" ] || refuse "the branch has moved on, or the commit was reverted before"
-! git log -1 --format=%s | grep -q '^Revert "' || refuse "the commit is itself a revert"
-[ "$(minors -)" = "$(minors +)" ] || refuse "it changes a minor version, and a control plane cannot be downgraded"
+[ "$(git rev-parse HEAD^)" = "$PREVIOUS" ] || refuse "several commits are new, and any of them may be at fault"
+! git log --format=%s HEAD^..HEAD | grep -q '^Revert "' || refuse "the commit is itself a revert, or merges one"
 git -c user.name=staged-upgrade -c user.email=staged-upgrade@example.org revert --no-edit --mainline 1 HEAD
 git push --quiet origin HEAD
 git rev-parse HEAD > /tmp/revision
@@ -81,7 +88,7 @@ with WorkflowTemplate(
     name="staged-upgrade",
     namespace=site.argo.namespace,
     entrypoint="upgrade",
-    arguments=[Parameter(name="commit"), Parameter(name="url")],
+    arguments=[Parameter(name="commit"), Parameter(name="previous"), Parameter(name="url")],
     service_account_name="capi-rollout-guards",
 ) as template, DAG(name="upgrade"):  # fmt: skip
     wait_for_sync("staging-synced", "staging", COMMIT)

@@ -43,6 +43,8 @@ class Machine:
     """The name of its control plane or MachineDeployment. Empty if it has none."""
     node: str
     """The name of its Node. Empty until one has registered."""
+    version: str
+    """Its Kubernetes version, such as `v1.35.1`."""
     created_at: datetime
     """When the Machine was created."""
     ready: bool
@@ -158,6 +160,7 @@ def _public_machine(machine: model.Machine) -> Machine:
         scope=str(machine.scope),
         pool=machine.pool,
         node=machine.node,
+        version=machine.version,
         created_at=machine.created_at,
         ready=is_ready(machine),
         never_ready=machine.node_never_ready,

@@ -52,7 +52,8 @@ def within_budget(cluster: Cluster, *, scope: str = "all", max_unavailable: int 
     """Return whether at most `max_unavailable` machines per scope are not Ready, deleting or missing (G1, G2, G5).
 
     It fails if Cluster API cannot reach the Nodes. As in a run, the scope `workers` also needs the control plane within
-    its budget. To ask whether you may take a machine down, pass `max_unavailable=0`.
+    its budget. Unlike a run, it counts the machines of a scale-up until they are available. To ask whether you may
+    take a machine down, pass `max_unavailable=0`, which also fails while a permit can be used.
 
     Args:
         cluster: The cluster to read.

@@ -27,7 +27,10 @@ def installed_template(api: ManagementCluster, workflow_namespace: str) -> Objec
 
 def namespace_of(name: str, template: Object | None) -> str:
     """Return the namespace in which the WorkflowTemplate lists a Cluster of this name, or else `default`."""
-    listed = text(site_values_row(template or {}), "value")
+    row = site_values_row(template or {})
+    if "valueFrom" in row:  # a large fleet has its settings in ConfigMaps
+        raise GuardError(f'the namespace of {name} is unknown. Next: pass "NAMESPACE/{name}"')
+    listed = text(row, "value")
     namespaces = []
     for key in read_site_values(listed) if listed else ():
         namespace, _, cluster = key.partition("/")

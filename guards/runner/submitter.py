@@ -24,8 +24,8 @@ from guards.shared.submit_step import EXIT_CODE, FINDINGS, RUN
 
 FINDINGS_LIMIT = 16_000
 """The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""
-_RETRY_NUMBER = re.compile(r"\(\d+\)")
-"""What Argo appends to a node's name for each attempt. The item of a loop is `(INDEX:VALUE)`, and does not match."""
+_RETRY_NUMBER = re.compile(r"\(\d+\)$")
+"""What Argo appends to a node's name for each pod. The item of a loop is `(INDEX:VALUE)`, and does not match."""
 
 
 class _Refused(Exception):
@@ -54,9 +54,12 @@ def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, param
 
 
 def run_name(parameters: SubmitParameters) -> str:
-    """Return the name of the step's run, which is the same for every attempt, so that only one create succeeds."""
+    """Return the name of the step's run, which is the same for each of its pods, so that only one create succeeds.
+
+    A repeated block around the step gets a run of its own, because the earlier run's success says nothing about now.
+    """
     step = _RETRY_NUMBER.sub("", parameters.node)
-    identity = json.dumps([parameters.workflow_uid, step, parameters.cluster_namespace, parameters.cluster_name])
+    identity = json.dumps([parameters.workflow_uid, step, dict(parameters.arguments)], sort_keys=True)
     return name_prefix(parameters.cluster_name) + hashlib.sha256(identity.encode()).hexdigest()[:10]
 
 

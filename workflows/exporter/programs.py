@@ -11,11 +11,12 @@ from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
 class OfAProgram(Exception):
     """A program's export would be overwritten. Nothing was written."""
 
-    def __init__(self) -> None:
+    def __init__(self, steps: Sequence[str]) -> None:
+        among = f", among them {', '.join(steps)}" if steps else ""
         super().__init__(
             f"{TEMPLATE_PATH} was exported by a Python program that changed the config, as with `with_hooks`, and this "
-            "export would drop those changes. Nothing was written. Next: export with that program; or move its changes "
-            "into the config file and delete the second line of that file"
+            f"export would drop those changes{among}. Nothing was written. Next: export with that program; or move its "
+            f"changes into the config file, and delete the second line of {TEMPLATE_PATH.name}"
         )
 
 
@@ -25,7 +26,7 @@ def require_nothing_dropped(changes: Sequence[Change]) -> None:
         if change.path == TEMPLATE_PATH and change.old and OF_A_PROGRAM in change.old:
             is_same = len(changes) == 1 and change.old.replace(OF_A_PROGRAM, "") == change.new
             if not is_same:
-                raise OfAProgram
+                raise OfAProgram(sorted(_hooks_in(change.old) - _hooks_in(change.new)))
 
 
 def removed_hooks(changes: Iterable[Change]) -> Iterator[str]:

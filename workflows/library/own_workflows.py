@@ -73,8 +73,13 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         site = as_site(site)
         key = _cluster_arguments(site, cluster)["cluster"]
     if _is_expression(cluster):
-        if "/" not in cluster:  # a wrong key would lock nothing, and nothing would show it
-            raise RunError(f'the namespace of {cluster} is unknown. Next: pass "NAMESPACE/{cluster}"')
+        # A wrong key would lock nothing, and nothing would show it.
+        namespace, namespaces = cluster.partition("/")[0], sorted({each.namespace for each in site.enforced})
+        if "/" not in cluster or not (_is_expression(namespace) or namespace in namespaces):
+            raise RunError(
+                f"{cluster} names no namespace of an enforced cluster ({', '.join(namespaces) or 'none'}). Next: pass "
+                "NAMESPACE/NAME, with an expression for either part"
+            )
     elif key not in (f"{each.namespace}/{each.name}" for each in site.enforced):
         cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
         raise RunError(f"{cause}. Next: set enforce: true")

@@ -19,7 +19,8 @@ def customized(site: Site, generated: Manifest) -> Manifest:
         return generated
     try:
         changed = _changed(UserFiles(site.hook_files.folder, site.image.reference), site.customize, generated)
-        if unsafe := unsafe_changes(generated, changed, has_backstop=site.backstop):
+        keeps_runs = site.backstop or "submitter" in site.service_accounts
+        if unsafe := unsafe_changes(generated, changed, keeps_runs=keeps_runs):
             advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
             raise Unusable(f"it {'; it '.join(unsafe)}", advice)
     except Unusable as error:
@@ -46,12 +47,12 @@ def _validated(template: WorkflowTemplate) -> Manifest:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # pydantic warns of a plain dict in place of a model, which is fine
             manifest: Manifest = template.to_dict()
-        again = _loaded(manifest).to_dict()
+        again: Manifest = _loaded(manifest).to_dict()
     except Exception as error:
         raise Unusable(f"the template is invalid ({printable(str(error), 400)})", advice) from error
     for path in differences(manifest, again):
         raise Unusable(f"Argo has no such field or value: {path}", advice)
-    return manifest
+    return again  # without the nulls that Hera writes for its own Step
 
 
 def _loaded(manifest: Manifest) -> WorkflowTemplate:

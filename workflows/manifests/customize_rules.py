@@ -6,9 +6,8 @@ from typing import Any
 
 import yaml
 
-from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.manifests import captions
-from workflows.manifests.metadata import Manifest
+from workflows.manifests.metadata import RUNNER, Manifest
 
 _FIXED_IN_THE_SPEC = {
     "entrypoint": "the entrypoint",
@@ -33,15 +32,24 @@ _GROWING = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volu
 """The lists that may get further entries. Every field of a step that is in none of these three sets is fixed."""
 _OWN_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
 """The environment variables that would change a step's parameters, its cluster or its program."""
-_FIXED_IN_A_POD = ("serviceAccountName", "serviceAccount", "automountServiceAccountToken", "activeDeadlineSeconds")
+_FIXED_IN_A_POD = (
+    "serviceAccountName",
+    "serviceAccount",
+    "automountServiceAccountToken",
+    "activeDeadlineSeconds",
+    "terminationGracePeriodSeconds",
+)
+_REFERENCE = "(templateRef)"
 
 
-def unsafe_changes(before: Manifest, after: Manifest, *, has_backstop: bool) -> list[str]:
+def unsafe_changes(before: Manifest, after: Manifest, *, keeps_runs: bool) -> list[str]:
     """Return each change that is refused, as the words that follow "it"."""
     old, new = before["spec"], after.get("spec", {})
     found = [*_of_metadata(before["metadata"], after.get("metadata", {})), *_of_spec(old, new)]
-    if has_backstop and new.get("ttlStrategy") != old["ttlStrategy"]:
-        found.append("changes ttlStrategy, but the backstop takes a deleted run for one that never started")
+    if keeps_runs and new.get("ttlStrategy") != old["ttlStrategy"]:
+        found.append(
+            "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
+        )
     return [*found, *_of_templates(old, new)]
 
 
@@ -94,8 +102,13 @@ def _of_templates(old: Manifest, new: Manifest) -> Iterator[str]:
             added.append(template)
             if captions.is_generated(name):  # a run's result is read from the nodes of such templates
                 yield f"adds a template {name}, whose name is reserved"
+            runs_a_pod = template.keys() & {"container", "containerSet", "script", "resource"}
+            if runs_a_pod and template.get("serviceAccountName", RUNNER) == RUNNER:
+                yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
     for name in dict.fromkeys(_called(added)):
-        if name in generated:
+        if name == _REFERENCE:  # a run's result is read from its nodes by their templates' names
+            yield "uses a templateRef, whose steps could be taken for ours; call it from a hook instead"
+        elif name in generated:
             yield f"calls step {name} from another place, without its conditions"
         elif name not in names:
             yield f"calls a template {name} that it does not add"
@@ -122,8 +135,8 @@ def _called(part: Any) -> Iterator[str]:
         for key, value in part.items():
             if key in ("template", "onExit") and isinstance(value, str):
                 yield value
-            elif key == "templateRef" and value.get("name") == WORKFLOW_TEMPLATE:
-                yield value.get("template", "")
+            elif key == "templateRef":
+                yield _REFERENCE
             elif key in ("steps", "dag", "tasks", "inline"):
                 yield from _called(value)
             elif key == "hooks":

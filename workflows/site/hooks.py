@@ -139,7 +139,7 @@ class Hook(Part):
     """For a `templateRef` hook: which of the values available to hooks, such as `machine`, to pass to the template as
     input parameters.
     """
-    with_: Annotated[dict[str, str], AfterValidator(_constants)] = Field(default={}, alias="with")
+    with_: Annotated[dict[str, str], AfterValidator(_constants), Field(alias="with")] = Field(default={})
     """Additional inputs for the hook, as constant strings."""
     service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
     """The ServiceAccount that the hook runs as, which you create in `argo.namespace`.

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 from guards.core.explain.remedies import remedies
 from guards.core.gate import commands
-from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.accounting import counted, gate_of
 from guards.core.lease_state import LeaseState, with_history
 from guards.core.poll import Poll, is_hidden
 from guards.core.rollout.preflight import SETTLED, preflight, refused_too_soon, without_gate
 from guards.core.rollout.rules.budget import missing_replicas, violations
-from guards.core.rollout.rules.counts import budgets, other_budget
+from guards.core.rollout.rules.counts import Counts, budgets, other_budget
 from guards.core.rollout.rules.requirements import has_pools
 from guards.core.rollout.rules.waiting import unclosed
 from guards.core.rollout.tracking.completion import is_outdated, unfinished
@@ -19,7 +19,7 @@ from guards.core.wording import few, names
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import new_run
+from guards.shared.remedies import new_run, safe
 
 
 def preflight_now(poll: Poll, ledger: LeaseState, holder: str | None) -> Result:
@@ -40,19 +40,41 @@ def preflight_now(poll: Poll, ledger: LeaseState, holder: str | None) -> Result:
 
 def budget_now(poll: Poll) -> Result:
     """Return whether the unavailability budgets are known to hold."""
-    found = [*has_pools(poll), *_unknown(poll), *violations(poll)] or _missing_now(poll)
+    found = [*has_pools(poll), *_unknown(poll), *violations(poll)] or _missing_now(poll) or _with_permits(poll)
     if found:
         return Result.failed(Exit.REFUSED, *led_by(remedies(poll), found))
     return Result(Exit.DONE, "; ".join(counts.line() for counts in budgets(poll)))
 
 
 def _missing_now(poll: Poll) -> list[Finding]:
-    """Apply rule G5 without its 30 s of patience."""
-    counted = list(budgets(poll))
+    """Apply rule G5 without its 30 s of patience, and without its excuse for a scale-up.
+
+    One moment cannot tell a machine that was added from a successor that has failed.
+    """
+    found = []
+    for counts in _relevant_budgets(poll):
+        strict = replace(counts, scaling=(), uncreated=0)
+        if strict.unexplained_slots > strict.allowed:
+            found.append(missing_replicas(strict, poll, poll.now))
+    return found
+
+
+def _relevant_budgets(poll: Poll) -> list[Counts]:
+    """Return the budgets of the scope. The workers also need the control plane."""
     other = other_budget(poll)
-    if other and other.label == Scope.CONTROL_PLANE:
-        counted.append(other)
-    return [missing_replicas(each, poll, poll.now) for each in counted if each.unexplained_slots > each.allowed]
+    return [*budgets(poll), other] if other and other.label == Scope.CONTROL_PLANE else [*budgets(poll)]
+
+
+def _with_permits(poll: Poll) -> list[Finding]:
+    """Count a machine that has a permit as gone, if there is no room for it. A killed run leaves its permit behind."""
+    if any(counts.allowed > 0 for counts in _relevant_budgets(poll)):
+        return []  # a permit is granted only within the budget
+    return _usable_permits(poll)
+
+
+def _usable_permits(poll: Poll) -> list[Finding]:
+    close = safe("if no run is active, revoke it", commands.cli(poll, "gate close"))
+    return [Finding("permit", f"the permit for {each} may still be used", remedies=(close,)) for each in counted(poll)]
 
 
 def _unknown(poll: Poll) -> list[Finding]:
@@ -80,7 +102,7 @@ def unsettled(poll: Poll, ledger: LeaseState) -> list[Finding]:
         return found
     result = preflight(poll, ledger, None, None)
     if result.decision is Decision.CONVERGED:
-        return []
+        return _missing_now(poll) or _usable_permits(poll)
     if result.exit is not Exit.DONE:
         return list(result.findings)
     poll = replace(poll, memory=with_history(poll.memory, ledger))

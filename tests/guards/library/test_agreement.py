@@ -14,6 +14,7 @@ from guards.library.results import public_findings
 from guards.library.sources import ReadOnly
 from guards.output.journal import Journal
 from guards.parameters import Parameters
+from guards.simulator import faults
 from guards.simulator.scenarios import SCENARIOS
 from guards.steps import Environment, run_step
 from tests.support.driver import run_in_order
@@ -150,3 +151,33 @@ def test_no_function_writes_although_the_credentials_would_allow_it(monkeypatch:
     assert not guards.wait_until_settled(scene.live, timeout=30)
     with pytest.raises(KubeError, match="only reads"):
         ReadOnly(scene.world).update_status(access.ROLLOUT_PERMIT, "default", {})
+
+
+def gated(cluster: harness.Cluster) -> guards.Cluster:
+    values = {"clusterName": "homelab", "clusterNamespace": "default", "enforce": "true"}
+    return guards.Cluster(lambda: nullcontext((ReadOnly(cluster), cluster)), values)
+
+
+@pytest.mark.thorough
+def test_successor_that_has_failed_is_not_taken_for_a_scale_up() -> None:
+    cluster = harness.Cluster("cp")
+    cluster.run()
+    faults.not_ready(cluster, "cp-6")
+    cluster.commit("w")
+    cluster.advance(120)
+    assert guards.within_budget(gated(cluster))
+    assert not guards.within_budget(gated(cluster), max_unavailable=0)
+    faults.not_ready(cluster, "cp-5")
+    cluster.advance(120)
+    assert not guards.within_budget(gated(cluster), scope="workers")
+
+
+@pytest.mark.thorough
+def test_no_machine_may_be_taken_down_while_a_killed_run_has_left_a_permit() -> None:
+    cluster = harness.Cluster("cp")
+    cluster.back_off()
+    cluster.once(lambda: bool(cluster.unrevoked), lambda: setattr(cluster, "abandon_at", cluster.seconds))
+    cluster.run()
+    assert (len(cluster.unrevoked), cluster.removed) == (1, [])
+    assert [each.rule for each in guards.within_budget(gated(cluster), max_unavailable=0).findings] == ["permit"]
+    assert not guards.wait_until_settled(gated(cluster), scope="workers", timeout=0)

@@ -97,7 +97,9 @@ def test_later_attempts_follow_the_run_even_if_the_answer_to_its_create_was_lost
     ("one", "other", "is_same"),
     [
         ({"node": "up[0].a(0)"}, {"node": "up[0].a"}, True),
-        ({"node": "up(0)[0].block(1)[0].a(0)"}, {"node": "up(1)[0].block(0)[0].a(12)"}, True),
+        ({"node": "up(0)[0].block(1)[0].a(0)"}, {"node": "up(0)[0].block(1)[0].a(12)"}, True),
+        ({"node": "up(0)[0].a(0)"}, {"node": "up(1)[0].a(0)"}, False),
+        ({"scope": "workers"}, {"scope": "control-plane"}, False),
         ({"node": "up[0].a(0:x)(0)"}, {"node": "up[0].a(1:x)(0)"}, False),
         ({"node": "up[0].a(0)"}, {"node": "up[1].a(0)"}, False),
         ({}, {"workflowUid": "resubmitted"}, False),

@@ -102,6 +102,7 @@ INVALID: dict[str, Callable[[], object]] = {
     "parameter for another cluster": lambda: rollout(FLEET, "staging", {"clusterName": "production"}),
     "invalid name": lambda: rollout(FLEET, "staging", name="roll back"),
     "no submitter": lambda: rollout(Site.model_validate(CONFIG | {"serviceAccounts": ["guards"]}), "staging"),
+    "mutex in a namespace without clusters": lambda: mutex(FLEET, "argo/{{workflow.parameters.name}}"),
     "mutex of an unknown cluster": lambda: mutex(FLEET, "default/stagign"),
     "mutex of an ambiguous cluster": lambda: mutex(FLEET, "lab"),
     "mutex in watch mode": lambda: mutex(FLEET, "default/lab"),

@@ -31,7 +31,7 @@ def customize(t):
     calls = {each.name: each for group in steps for each in group.root}
 
     def insert(at, name="mine", template="mine", **more):
-        t.templates.append(Container(name="mine", image="mine:1", command=["mine"]))
+        t.templates.append(Container(name="mine", image="mine:1", command=["mine"], service_account_name="mine"))
         steps.insert(at, m.ParallelSteps([m.WorkflowStep(name=name, template=template, **more)]))
 
     def named(items, name):
@@ -128,6 +128,9 @@ UNSAFE = {
         "t.entrypoint = 'workers'",
         "t.workflow_template_ref = m.WorkflowTemplateRef(name='mine')",
         "t.active_deadline_seconds = 60",
+        "t.pod_spec_patch = 'terminationGracePeriodSeconds: 0'",
+        "insert(0, template=None, template_ref=m.TemplateRef(name='smoke-test', template='all'))",
+        "insert(0); t.templates[-1].service_account_name = None",
         "t.workflow_metadata.labels_from = {'capi-rollout/cluster': m.LabelValueFrom(expression='1')}",
         "t.parallelism = 1",
         "t.retry_strategy = m.RetryStrategy(limit=m.IntOrString(3))",
