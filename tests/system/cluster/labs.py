@@ -93,7 +93,8 @@ def without_surplus(management: Management, name: str, namespace: str, replicas:
     On a busy host the Talos provider creates too many, then waits forever for etcd on all of them, although it would
     have to bootstrap etcd itself.
     """
-    control_plane = management.get("taloscontrolplanes", f"{name}-cp", namespace)
+    reference = management.get("clusters", name, namespace)["spec"]["controlPlaneRef"]
+    control_plane = management.get("taloscontrolplanes", reference["name"], namespace)
     if control_plane.get("status", {}).get("bootstrapped"):
         return
     labels = f"cluster.x-k8s.io/cluster-name={name},cluster.x-k8s.io/control-plane"

@@ -46,19 +46,24 @@ def config(namespace: str, image: str) -> Object:
 
 
 def install(management: Management, repository: Repository, namespace: str) -> None:
+    """Let Argo CD install the orchestrator in `namespace`, and create every cluster of the config file."""
+    clusters = {each["name"]: each["namespace"] for each in repository.config["clusters"]}
     repository.shell("git init --quiet")
     repository.export()
-    add_own_files(repository.overlay, namespace)
+    add_own_files(repository.overlay, namespace, clusters)
     revision, argocd = repository.commit(), ArgoCd(management)
     health = "overlay/management/argo-cd/argocd-cm-health.yaml"
     repository.shell(f"kubectl -n {gitops.NAMESPACE} patch configmap argocd-cm --patch-file {health}")
 
     argocd.add(repository.path, "platform")
     argocd.sync(revision)
-    management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
-    for folder in ("argo-workflows", "capi-rollout", CLUSTER):
+    for name, place in clusters.items():
+        management.run("talos-lab", "secrets", "--cluster", name, "--namespace", place)
+    for folder in ("argo-workflows", "capi-rollout", *clusters):
         argocd.add(repository.path, folder)
     argocd.sync(revision)
+    for name, place in clusters.items():
+        wait_ready(management, place, name)
     _wait_idle(management, namespace)
     argocd.wait_healthy()
 
@@ -69,7 +74,7 @@ def install_with_flux(flux: Flux, site: Path) -> None:
     The Kustomization that the others depend on is created last, to prove that they wait for it.
     """
     management, namespace = flux.management, flux.namespace
-    add_own_files(site.parent / "overlay/management", namespace)
+    add_own_files(site.parent / "overlay/management", namespace, {CLUSTER: namespace})
     management.run("talos-lab", "secrets", "--cluster", CLUSTER, "--namespace", namespace)
     flux.publish(site.parent)
     example = EXAMPLES["Flux"].replace("namespace: flux-system", f"namespace: {namespace}").replace("homelab", CLUSTER)
@@ -84,30 +89,38 @@ def install_with_flux(flux: Flux, site: Path) -> None:
     assert created == sorted(created)
 
 
-def add_own_files(overlay: Path, namespace: str) -> None:
-    """Write the manifests that `export` leaves to the user: Namespace, EventBus, Cluster and infrastructure."""
-    metadata = {"name": namespace, "labels": {"app.kubernetes.io/part-of": "platform"}}
-    platform = [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}, gitops.BUS.event_bus(namespace)]
+def add_own_files(overlay: Path, namespace: str, clusters: dict[str, str]) -> None:
+    """Write the manifests that `export` leaves to the user: Namespaces, EventBus, Clusters and infrastructure."""
+    platform = [gitops.BUS.event_bus(namespace)]
+    for name in dict.fromkeys((namespace, *clusters.values())):
+        metadata = {"name": name, "labels": {"app.kubernetes.io/part-of": "platform"}}
+        platform.insert(0, {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
     (overlay / "platform").mkdir()
     (overlay / "platform/platform.yaml").write_text(yaml.safe_dump_all(platform))
+    for name, place in clusters.items():
+        _add_cluster(overlay / name, name, place)
 
-    lab = {each["kind"]: each for each in yaml.safe_load_all(manifest("talos", CLUSTER, namespace))}
+
+def _add_cluster(folder: Path, name: str, namespace: str) -> None:
+    lab = {each["kind"]: each for each in yaml.safe_load_all(manifest("talos", name, namespace))}
+    lab["Cluster"]["spec"]["controlPlaneRef"]["name"] = CP
+    lab["DevMachineTemplate"]["metadata"]["name"] = f"{CLUSTER}-machine"
     lab["Cluster"]["metadata"]["annotations"] = {"lab.talos/node-ready": "10s"}
     lab["DevMachineTemplate"]["metadata"]["annotations"] = {"argocd.argoproj.io/sync-wave": "-2"}
     # The provider's webhook normalizes this duration, which Argo CD would report as drift.
     backend = lab["DevMachineTemplate"]["spec"]["template"]["spec"]["backend"]["inMemory"]
     backend["node"]["provisioning"]["startupDuration"] = "1h0m0s"
     own = [lab[kind] for kind in ("Cluster", "DevCluster", "DevMachineTemplate")]
-    (overlay / CLUSTER / "cluster.yaml").write_text(yaml.safe_dump_all(own))
-    path = overlay / CLUSTER / "kustomization.yaml"
+    (folder / "cluster.yaml").write_text(yaml.safe_dump_all(own))
+    path = folder / "kustomization.yaml"
     kustomization = yaml.safe_load(path.read_text())
     kustomization["resources"].append("cluster.yaml")
     path.write_text(yaml.safe_dump(kustomization))
 
 
-def wait_ready(management: Management, namespace: str) -> None:
+def wait_ready(management: Management, namespace: str, cluster: str = CLUSTER) -> None:
     def ready() -> bool:
-        without_surplus(management, CLUSTER, namespace, REPLICAS[CP])
+        without_surplus(management, cluster, namespace, REPLICAS[CP])
         machines = management.list("machines", namespace)
         return len(machines) == sum(REPLICAS.values()) and all(map(is_available, machines))
 
@@ -118,7 +131,6 @@ def _wait_idle(management: Management, namespace: str) -> None:
     def idle() -> bool:
         return all(each.get("status", {}).get("phase") in ENDED for each in management.list("workflows", namespace))
 
-    wait_ready(management, namespace)
     management.kubectl("-n", namespace, "wait", "deployments", "--all", "--for=condition=Available", "--timeout=180s")
     wait_for("the run for the new control plane to end", idle, 180, 2)
 
