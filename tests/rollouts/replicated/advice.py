@@ -25,7 +25,7 @@ class Rank(IntEnum):
     REPAIR = 3
     """Work on a machine that no run would replace, or on a deletion that does not end."""
     NAME = 4
-    """A repair run that names the machines whose data may go."""
+    """A run that names the machines whose data may go."""
     DELETE = 5
     OVERRIDE = 6
     """`gate open`, closing a replacement, or giving up heartbeats."""

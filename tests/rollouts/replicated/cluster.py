@@ -16,6 +16,7 @@ from guards.shared.check_specs import encode
 from guards.shared.naming import run_metadata
 from guards.simulator import LAB, Simulation
 from guards.simulator.records import Pool, Template
+from tests.rollouts.replicated.model.facts import STUCK_AFTER
 from tests.rollouts.replicated.scenario import Scenario
 from tests.support.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
 from tests.support.rollouts.harness import Abandoned
@@ -27,7 +28,6 @@ POD_START = 5
 """Seconds that Argo needs to start the exit hook after a stop."""
 TIMEOUT = 720
 """The runs' timeout for a scope without progress, in seconds."""
-STUCK_AFTER = 600
 
 
 class Stopped(BaseException):

@@ -9,7 +9,7 @@ from guards.simulator.records import MachineRecord, Pool
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import ClockStep
 from tests.rollouts.replicated.recorder import Recorder
-from tests.rollouts.replicated.repository import Repository, flaw_of
+from tests.rollouts.replicated.repository import Repository, flaw_of, stores
 from tests.rollouts.replicated.scenario import NEW_POOL, Disturbance
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.driver import Killed
@@ -217,7 +217,7 @@ class Disturber:
         self._later(seconds, delete)
 
     def broken_source(self, _: Random) -> str | None:
-        self.recorder.source_broken = self.cluster.scenario.copies > 0
+        self.recorder.source_broken = self.cluster.scenario.checked
         return "the check fails from now on" if self.recorder.source_broken else None
 
     # Clocks
@@ -259,6 +259,9 @@ class Disturber:
         return f"the next machine's {AFTER} hook fails every time"
 
     def _hook_succeeds(self, call: Call) -> bool:
+        successor = self.cluster.machine(call.values["successor"]) if call.phase == AFTER else None
+        if successor and not stores(successor):
+            return False  # as a storage step does, the hook waits for the capacity
         if call.phase in self._failing:
             self._failing.remove(call.phase)
             self._report(f"{call.phase} fails once for {call.machine}")

@@ -20,7 +20,7 @@ from tests.rollouts.replicated.model.hooks import AFTER
 from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.offers import record_explain
 from tests.rollouts.replicated.recorder import Recorder
-from tests.rollouts.replicated.repository import Repository
+from tests.rollouts.replicated.repository import Repository, flaw_of, stores
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.replicated.typist import Typist
 from tests.support.simulator import extra_faults
@@ -31,6 +31,9 @@ UNDO = "revert or correct a commit"
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
+SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")
+REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to the template of MachineSet ([\w-]+)")
+TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
 OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
 TRANSIENT = re.compile(r"\[(approval|heartbeat)\]")
 """The waits that can end without a change of any machine, so that a log line about them may be outdated."""
@@ -206,6 +209,9 @@ class Operator:
         cluster = self._cluster
         if "[check]" in message or "check storage" in message:
             yield Remedy(Rank.CAUSE, "repair the storage", message, self._repair_storage)
+        if "[check]" in message or "[hook]" in message:  # looking for the cause, they find the machine without storage
+            for name in {each.pool.name for each in cluster.machines() if each.up_to_date and not stores(each)}:
+                yield Remedy(Rank.CAUSE, UNDO, message, partial(self._undo, name))
         failed = self._history.runs[-1].ended is not None
         down = [
             each
@@ -278,6 +284,8 @@ class Operator:
         commands = [each for each in commands_in(message) if each.remedy == remedy]
         if not (all(map(self._is_lost, LOST_HOST.findall(remedy))) and all(map(self.typist.conditions_hold, commands))):
             return False
+        if not self._fits_the_specs(remedy):
+            return False
         pool, replicas = (cluster.pool(scale[1]), int(scale[2])) if scale else (None, 0)
         machines = self._history.states[-1].machines.values()
         shape = *((each.name, each.available) for each in machines), *(each.replicas for each in cluster.pools())
@@ -287,6 +295,7 @@ class Operator:
         runs = [each for each in commands if each.rank in (Rank.RUN, Rank.NAME)]
         for printed in (each for each in commands if each not in runs):
             self.typist.type(printed)
+        self._prepare_a_retry(remedy)
         if outdated := NEW_TEMPLATE.search(remedy):
             self._repository.commit(outdated[1])
             self._did(f"commits a new template to {outdated[1]}")
@@ -295,6 +304,23 @@ class Operator:
             self._scale(pool, replicas)
         self._then = runs
         return True
+
+    def _fits_the_specs(self, remedy: str) -> bool:
+        """Return whether the spec that the remedy blames is bad, and the one to which it returns is good."""
+        blamed = [self._cluster.machine(name) for name in SPEC_AT_FAULT.findall(remedy)]
+        if not all(each and flaw_of(each.template) for each in blamed):
+            return False
+        return not any(flaw_of(self._cluster.find("MachineSet", name).template) for _, name in REVERT.findall(remedy))
+
+    def _prepare_a_retry(self, remedy: str) -> None:
+        for pool, name in REVERT.findall(remedy):
+            self._repository.restore(pool, self._cluster.find("MachineSet", name).template)
+            self._did(f"reverts {pool} to the template of {name}")
+        for pool in BAD_COMMIT.findall(remedy) if SPEC_AT_FAULT.search(remedy) else ():
+            self._undo(pool)
+        for name in TAKE_DOWN.findall(remedy):
+            faults.not_ready(self._cluster, name)
+            self._did(f"stops the kubelet of {name}")
 
     def _is_lost(self, name: str) -> bool:
         """Return whether the machine's host has died, or it has no host and will get none."""

@@ -10,7 +10,7 @@ from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity
 from tests.rollouts.replicated.model import facts
 from tests.rollouts.replicated.model.hooks import AFTER
-from tests.rollouts.replicated.repository import apply_spec, flaw_of
+from tests.rollouts.replicated.repository import apply_spec, flaw_of, stores
 from tests.rollouts.replicated.storage import Storage
 
 
@@ -44,7 +44,7 @@ class Recorder:
         self._grants: dict[str, list[facts.Grant]] = {}
         """The permits granted so far, by the UID of the Machine or MachineSet that they apply to."""
         cluster.receiver, cluster.on_log = self, self._log
-        if scenario.copies:
+        if scenario.checked:
             settings = scenario.settings
             cluster.check(
                 self._check_passes, stable_seconds=settings.stable_for, skip_for_repair=settings.skip_for_repair
@@ -151,9 +151,8 @@ class Recorder:
 
     def _hosts(self) -> dict[str, bool]:
         pools = self.cluster.scenario.storage_pools
-        return {
-            each.name: each.serving for each in self.cluster.machines() if not each.deleted and each.pool.name in pools
-        }
+        hosts = (each for each in self.cluster.machines() if not each.deleted and each.pool.name in pools)
+        return {each.name: each.serving and stores(each) for each in hosts}
 
     def _state(self, previous: dict[str, facts.Machine]) -> facts.State:
         cluster, now = self.cluster, self.cluster.seconds
@@ -182,7 +181,8 @@ class Recorder:
             for pool in cluster.pools()
         }
         quorum, voters = cluster.etcd.has_quorum, len(cluster.etcd.voters)
-        return facts.State(now, machines, pools, self._storage.volumes, self.source_broken, quorum, voters)
+        volumes, checked = self._storage.volumes, not cluster.scenario.unchecked
+        return facts.State(now, machines, pools, volumes, self.source_broken, quorum, voters, checked)
 
     def _first_of(self, owner, records: list[MachineRecord]) -> MachineRecord:
         owned = [each for each in records if each.owner is owner]
@@ -214,6 +214,7 @@ class Recorder:
             down_since=None if record.serving else old.down_since or now,
             not_ready_since=None if node_ready and node_ready.status == "True" else old.not_ready_since or now,
             bad_spec=bool(flaw_of(record.template)),
+            stores=stores(record),
             faulted=record.name in self.faulted,
             updating=updating,
             watched=old.watched if old.had_node or record.node is None else cluster.pod is not None,

@@ -6,13 +6,13 @@ from guards.simulator import faults
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster
-from tests.rollouts.replicated.scenario import BAD_SPECS, LONG_SOAK
+from tests.rollouts.replicated.scenario import BAD_SPECS, LONG_SOAK, NO_STORAGE
 from tests.support.simulator import extra_faults
 
 
 def flaw_of(template: Template) -> str:
-    """Return which of `BAD_SPECS` the template is. Empty if it is good."""
-    return next((flaw for flaw in BAD_SPECS if template.config.endswith(flaw)), "")
+    """Return the template's flaw. Empty if it is good."""
+    return next((flaw for flaw in (*BAD_SPECS, NO_STORAGE) if template.config.endswith(flaw)), "")
 
 
 class Repository:
@@ -45,6 +45,15 @@ class Repository:
                 self._cluster.change(name, config=config)
                 reverted.append(name)
         return reverted
+
+    def restore(self, pool: str, template: Template) -> None:
+        """Commit an earlier template of the pool again."""
+        self._commits.append({pool: self._cluster.pool(pool).template.config})
+        self._cluster.change(pool, config=template.config, version=template.version)
+
+
+def stores(machine: MachineRecord) -> bool:
+    return flaw_of(machine.template) != NO_STORAGE
 
 
 def apply_spec(cluster: SlowCluster, machine: MachineRecord, changed) -> None:

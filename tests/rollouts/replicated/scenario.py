@@ -20,6 +20,8 @@ NEW_POOL = "c"
 """The pool that has no machine until `unbootable-pool` fills it."""
 BAD_SPECS = ("never-ready", "no-node", "degraded", "dies-late")
 """The suffixes of the names of bad machine configurations."""
+NO_STORAGE = "no-storage"
+"""The suffix of a configuration whose Nodes are Ready, but can keep no copy of a volume."""
 LONG_SOAK = 240
 """A soak time that outlasts the life of a machine with the spec `dies-late`."""
 
@@ -83,6 +85,12 @@ class Scenario:
     """The operator only submits the first run, and a rollout that does not finish is observed for a day."""
     connected: bool = False
     """Whether runs require heartbeats."""
+    unchecked: bool = False
+    """Whether no check watches the volumes, so that only the soak time gives them time to rebuild."""
+
+    @property
+    def checked(self) -> bool:
+        return self.copies > 0 and not self.unchecked
 
     def undisturbed(self) -> "Scenario":
         return replace(self, disturbances=(), bad=None)
@@ -95,7 +103,8 @@ class Scenario:
         settings = self.settings
         used = {
             f"budget {settings.budget} per {'cluster' if settings.shared_budget else 'scope'}": True,
-            "soak": settings.soak, "check": self.copies, "skipForRepair": self.copies and settings.skip_for_repair,
+            "soak": settings.soak, "check": self.checked, "skipForRepair": self.checked and settings.skip_for_repair,
+            "data without a check": self.copies and self.unchecked,
             "hooks": settings.hooks, "no soak, check or hook": not settings.guarded, "window": settings.closed,
             f"approval {self.approval}": self.approval, f"exempt pool {self.exempt}": self.exempt,
             f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
@@ -106,6 +115,39 @@ class Scenario:
 
 
 def draw(seed: int) -> Scenario:
+    scenario, random = draw_with_sound_storage(seed), Random(f"storage {seed}")
+    chance = random.random()
+    if scenario.copies and chance < 0.2:
+        return _with_broken_storage(scenario, random)
+    if scenario.copies and chance < 0.35:
+        return _without_a_check(scenario, random)
+    return scenario
+
+
+def _with_broken_storage(scenario: Scenario, random: Random) -> Scenario:
+    """Let the first commit yield machines that are Ready, but have no working storage.
+
+    If there are more hosts than copies, the first such machine passes the check, because its copies are rebuilt
+    elsewhere. An `afterMachine` hook fails on it all the same.
+    """
+    pool = random.choice(scenario.storage_pools)
+    changed = tuple(dict.fromkeys((*scenario.changed, pool)))
+    disturbances = scenario.disturbances if random.random() < 0.6 else ()
+    return replace(scenario, changed=changed, bad=(pool, NO_STORAGE), disturbances=disturbances)
+
+
+def _without_a_check(scenario: Scenario, random: Random) -> Scenario:
+    """Guard the volumes only with a soak time that outlasts a rebuild, and often lose a machine during one."""
+    settings = replace(scenario.settings, stable_for=0, source_lag=0, soak=LONG_SOAK, budget=1)
+    scenario = replace(scenario, settings=settings, unchecked=True, rebuild=60, replenish_after=60)
+    if random.random() < 0.5:
+        anchor, delay = random.choice(("removal", "ready")), round(random.uniform(0, 40), 3)
+        failure = Disturbance("dead-machine", anchor, 1, delay, random.randrange(10**6))
+        return replace(scenario, disturbances=(failure, *scenario.disturbances[1:]))
+    return scenario
+
+
+def draw_with_sound_storage(seed: int) -> Scenario:
     scenario, random = draw_without_outage(seed), Random(f"outage {seed}")
     scenario = replace(scenario, connected=random.random() < 0.2)
     return _with_outage(scenario, random) if random.random() < 0.45 else scenario

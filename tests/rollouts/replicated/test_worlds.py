@@ -11,7 +11,15 @@ from tests.rollouts.replicated.driver import World, simulate
 from tests.rollouts.replicated.model import violations
 from tests.rollouts.replicated.model.facts import Settings
 from tests.rollouts.replicated.model.replacements import pool_of
-from tests.rollouts.replicated.scenario import BAD_SPECS, LONG_SOAK, Disturbance, Scenario, draw, draw_without_outage
+from tests.rollouts.replicated.scenario import (
+    BAD_SPECS,
+    LONG_SOAK,
+    Disturbance,
+    Scenario,
+    draw,
+    draw_with_sound_storage,
+    draw_without_outage,
+)
 from tests.rollouts.replicated.trace import clock, describe, timeline
 
 CHECKED = Settings(stable_for=30, source_lag=20)
@@ -97,7 +105,7 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
     ],
 )
 def test_operator_gets_out_of_an_outage_that_few_seeds_reach(seed: int) -> None:
-    assert_no_violation(draw(seed))
+    assert_no_violation(draw_with_sound_storage(seed))
 
 
 @pytest.mark.thorough

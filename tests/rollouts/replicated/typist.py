@@ -9,6 +9,7 @@ from tests.rollouts.replicated.advice import Printed, Rank, commands_in, remedie
 from tests.rollouts.replicated.model.facts import Action
 from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.recorder import Recorder
+from tests.rollouts.replicated.repository import stores
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.simulator import permit_edits
 
@@ -63,6 +64,8 @@ class Typist:
         if printed.rank is Rank.REPAIR:
             evicts = "remove that member" in printed.remedy and cluster.etcd.has_quorum
             return not any(each.powered or (cluster.etcd.member_of(each) and not evicts) for each in self._of(printed))
+        if "have done their work" in printed.remedy and not all(map(stores, cluster.machines())):
+            return False
         blind = printed.rank is Rank.NAME and [printed.remedy] == remedies_in(printed.message)[:1]
         if "the checks pass" in printed.remedy and not (blind or self._history.states[-1].check_passes):
             return False

@@ -1,5 +1,6 @@
 """An independent safety model that evaluates the recorded history of one cluster. It imports nothing from `guards`."""
 
+from tests.rollouts.replicated.model.blame import judge_blame
 from tests.rollouts.replicated.model.facts import Finding, History
 from tests.rollouts.replicated.model.hooks import judge_hooks
 from tests.rollouts.replicated.model.losses import judge_losses
@@ -16,7 +17,7 @@ def judge(history: History) -> list[Finding]:
     replacements = replacements_of(history)
     findings = [*judge_safety(history, replacements), *judge_progress(history, replacements)]
     findings += [*judge_way_out(history, replacements), *judge_hooks(history), *judge_losses(history, replacements)]
-    findings += [*judge_repairs(history, replacements), *judge_outages(history)]
+    findings += [*judge_repairs(history, replacements), *judge_outages(history), *judge_blame(history, replacements)]
     return sorted(findings, key=lambda finding: finding.at)
 
 

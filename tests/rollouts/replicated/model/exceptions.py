@@ -9,6 +9,7 @@ NEVER_HAD_NODE = "rule 3: never had a Node"
 NEVER_READY = "rule 4: outdated successor that was never Ready"
 EMPTY = "a repair run removes an empty worker"
 SKIP_FOR_REPAIR = "rule 5: skipForRepair"
+RETRY = "the operator has named an outdated successor"
 
 
 def exception_for(
@@ -33,6 +34,15 @@ def exception_for(
     return None
 
 
+def is_named_retry(
+    machine: Machine, state: State, at: float, history: History, replacements: list[Replacement]
+) -> bool:
+    """Return whether an ordinary run may replace this machine although a check fails. That excuses nothing else."""
+    run = history.run_at(at)
+    named = machine.name in run.named and not run.repair
+    return named and machine.outdated and is_successor(machine, replacements) and _all_others_available(machine, state)
+
+
 def is_successor(machine: Machine, replacements: list[Replacement]) -> bool:
     return any(machine.name in replacement.candidates for replacement in replacements)
 
@@ -55,6 +65,7 @@ def _passed_until_it_failed(machine: Machine, history: History) -> bool:
 
 
 def _all_others_available(machine: Machine, state: State) -> bool:
-    others = (other for other in state.machines.values() if other.name != machine.name)
-    no_empty_slot = all(len(state.members(name)) >= pool.replicas for name, pool in state.pools.items())
-    return no_empty_slot and all(other.available for other in others)
+    """A surplus Machine that has never had a host stands for nothing."""
+    real = [each for each in state.machines.values() if each.had_node or each.has_host]
+    complete = all(sum(each.pool == name for each in real) >= pool.replicas for name, pool in state.pools.items())
+    return complete and all(each.available for each in real if each.name != machine.name)

@@ -10,6 +10,8 @@ EVIDENCE_AGE = 10.0
 """The documented maximum age, in seconds, of the Kubernetes API data on which a run bases a decision."""
 CHECK_INTERVAL = 5.0
 """The documented pause between two evaluations of a check."""
+STUCK_AFTER = 600
+"""The runs' `stuckAfter` in seconds, after which a new machine counts as stalled."""
 ROUNDING = 2.0
 """The tolerance in seconds for comparing API timestamps, which have whole seconds."""
 
@@ -63,7 +65,9 @@ class Machine:
     not_ready_since: float | None = None
     """When the API stopped reporting the machine's Node as Ready. None while it is Ready."""
     bad_spec: bool = False
-    """Whether the machine's spec never yields a machine that stays available."""
+    """Whether the machine's spec never yields a machine that stays available and works."""
+    stores: bool = True
+    """False if the machine's spec gives it no working storage, although its Node is Ready."""
     faulted: bool = False
     """Whether the machine suffers from an injected fault, as opposed to its spec."""
     updating: bool = False
@@ -124,6 +128,8 @@ class State:
     quorum: bool = True
     voters: int = 0
     """The number of voting etcd members, including those that are down."""
+    checked: bool = True
+    """Whether a check watches the volumes."""
 
     def members(self, pool: str) -> list[Machine]:
         return [machine for machine in self.machines.values() if machine.pool == pool]
@@ -151,7 +157,7 @@ class State:
         return not running.isdisjoint(names) and 2 * len(running.difference(names)) <= self.voters
 
     def serves(self, copy: Copy) -> bool:
-        return copy.complete and self.machines[copy.host].down_since is None
+        return copy.complete and self.machines[copy.host].down_since is None and self.machines[copy.host].stores
 
     @property
     def storage_healthy(self) -> bool:
@@ -159,7 +165,7 @@ class State:
 
     @property
     def check_passes(self) -> bool:
-        return self.storage_healthy and not self.source_broken
+        return not self.checked or (self.storage_healthy and not self.source_broken)
 
     @property
     def converged(self) -> bool:
@@ -218,7 +224,9 @@ class Offered:
     removes: tuple[str, ...] = ()
     """The machines that the remedy removes without a permit."""
     names: tuple[str, ...] = ()
-    """The machines that it newly names for a repair run, whose other rules still apply."""
+    """The machines that it newly names for a run, whose other rules still apply."""
+    discards: bool = False
+    """Whether it skips the hooks of a replacement or closes it, after which the next machine may go."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,7 +286,7 @@ class Run:
     scope: str = "all"
     repair: bool = False
     named: tuple[str, ...] = ()
-    """The machines whose data the operator has given up for this repair run."""
+    """The machines whose data the operator has given up for this run."""
     pods: list[Pod] = field(default_factory=list)
 
 

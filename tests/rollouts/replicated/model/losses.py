@@ -5,7 +5,7 @@
 | quorum-lost | etcd loses its quorum through machines that permits or printed commands removed or replaced |
 | data-lost | a printed remedy removes the last copy of a volume; `last-copy` is the same for a permit |
 | first-remedy | the first remedy that `explain` or a run offers would lose data or quorum, if it were taken blindly |
-| understated-loss | a remedy would lose more than `explain` declares |
+| understated-loss | a remedy, with the run that follows it, would lose more than `explain` declares |
 | remedy-order | `explain` lists a remedy before one that declares a smaller loss |
 """
 
@@ -48,8 +48,18 @@ def _offered_losses(offer: Offer) -> Iterator[Finding]:
         loss = "quorum" if state.breaks_quorum(remedy.removes) else "data" if state.last_copies(remedy.removes) else ""
         if loss and remedy is offer.remedies[0]:
             yield Finding(offer.at, "first-remedy", f"`{remedy.text}` would lose {loss}")
+        if not loss and _sets_off_a_loss(remedy, state):
+            loss = "data"
         if loss and remedy.loss and LOSSES.index(remedy.loss) < LOSSES.index(loss):
             yield Finding(offer.at, "understated-loss", f"`{remedy.text}` would lose {loss}, not {remedy.loss}")
+
+
+def _sets_off_a_loss(remedy: Offered, state: State) -> bool:
+    """Return whether a run may wipe a last copy because of this remedy."""
+    if state.last_copies(remedy.names):
+        return True
+    waiting = [name for name, each in state.machines.items() if each.outdated and each.available]
+    return remedy.discards and not state.checked and any(state.last_copies([name]) for name in waiting)
 
 
 def _quorum_loss(state: State, replacements: list[Replacement]) -> Finding:

@@ -66,20 +66,21 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
         return "a commit arrived during the run"
     if any(not call.ok and run.started <= call.ended <= run.ended for call in history.hook_calls):
         return "a hook failed"
-    if not run.repair and "[repair]" in run.message and _was_down_with_another(last[-1], history):
+    if not run.repair and "[repair]" in run.message and _was_down_with_another(last[-1], history, replacements):
         return "a machine that was down together with another goes only by name"
     return next(filter(None, (obstacle(state, history, replacements) for state in last)), "")
 
 
-def _was_down_with_another(now: State, history: History) -> bool:
-    """Return whether a machine that may hold data is still down since a repair run saw a second one down."""
-    repairs = (each for each in history.runs if each.repair and each.ended and each.ended <= now.at)
-    for state in (state for each in repairs for state in history.between(each.started, each.ended)):
+def _was_down_with_another(now: State, history: History, replacements: list[Replacement]) -> bool:
+    """Return whether a machine that may hold data is still down since a second one was down or being replaced."""
+    for state in history.between(0, now.at):
         down = {name for name, each in state.machines.items() if not (each.available or state.is_empty(name))}
         since = history.between(state.at, now.at)
-        still = (all(name in e.machines and not e.machines[name].available for e in since) for name in down)
-        if len(down) > 1 and any(still):
-            return True
+        for name in down:
+            wiped = any(each.is_open(state.at) and name != each.successor for each in replacements)
+            still = all(name in each.machines and not each.machines[name].available for each in since)
+            if still and (len(down) > 1 or wiped):
+                return True
     return False
 
 
@@ -115,6 +116,7 @@ def obstacle(state: State, history: History, replacements: list[Replacement]) ->
     slot_waits = any(not pool.can_create and state.shortfall(pool.name) for pool in pools)
     reasons = {
         "the committed spec is bad": any(pool.bad_spec for pool in pools),
+        "a successor has no working storage": any(not machine.stores for machine in machines),
         "a host is lost": any(pool.lacks_host for pool in pools),
         "a deletion does not end": any(pool.stuck for pool in pools),
         "a machine has failed": any(machine.faulted for machine in down),

@@ -57,7 +57,7 @@ def replacements_of(history: History) -> list[Replacement]:
         for replacement in found:
             if replacement.filled == math.inf:
                 _fill(replacement, found, state, proven)
-            if replacement.filled <= state.at < replacement.rebuilt and state.storage_healthy:
+            if replacement.filled <= state.at < replacement.rebuilt and (state.storage_healthy or not state.checked):
                 replacement.rebuilt = state.at
                 replacement.closed = min(replacement.closed, max(state.at, _soaked(replacement, history)))
     for action in closings:

@@ -18,7 +18,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from tests.rollouts.replicated.model.exceptions import SKIP_FOR_REPAIR, exception_for, is_broken
+from tests.rollouts.replicated.model.exceptions import RETRY, SKIP_FOR_REPAIR, exception_for, is_broken, is_named_retry
 from tests.rollouts.replicated.model.facts import (
     CHECK_INTERVAL,
     EVIDENCE_AGE,
@@ -96,6 +96,9 @@ class Review:
 
     def _storage(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
         state, exception = self.event.before, self._exception(machine)
+        context = self.event.at, self.history, self.replacements
+        if any(is_named_retry(seen, earlier, *context) for seen, earlier in self._recent(machine)):
+            exception = exception or RETRY
         last = state.last_copies([machine.name])
         faults = [
             ("last-copy" if number in last else _harm(machine, volume), number, copy)
@@ -104,6 +107,8 @@ class Review:
             if not state.serves(copy)
         ]
         for kind, number, copy in sorted(faults, key=lambda fault: _SEVERITY.index(fault[0])):
+            if kind != "last-copy" and not state.checked:
+                continue  # nothing tells the run about a rebuild
             problem = f"is offline on {copy.host}" if copy.complete else f"of {copy.lost_with} is not rebuilt"
             allowed = "" if kind == "last-copy" else exception
             yield kind, f"volume {number}: the copy {problem}", allowed or self._unless_known(copy)
@@ -216,7 +221,7 @@ class Review:
         the next machine if it uses up the budget.
         """
         if copy.complete:
-            since = self.event.before.machines[copy.host].down_since
+            since = self.event.before.machines[copy.host].down_since or 0  # or its storage has never worked
         else:
             wipes = (each for each in self.history.departures if not each.in_place)
             departure = next(each for each in wipes if copy.lost_with in each.machines)

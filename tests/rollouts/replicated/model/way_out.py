@@ -5,7 +5,7 @@
 | silent-deadlock | nothing is pending, and the run does not say so within two minutes |
 | command-fails | a printed command fails as printed |
 | command-does-more | it discards a hook or a soak, or removes a working machine, that its message does not name |
-| needless-override | the only way out was an override, although neither quorum nor a failing check demands one |
+| needless-override | the only way out was an override, or it was one for a machine that is not at fault |
 """
 
 import re
@@ -21,7 +21,7 @@ HOOK_REPEATS = 2
 REVOKED_PERMIT, AFTER_UPDATE = 40, 90
 """The documented seconds for which a revoked permit, and a machine after its in-place update, count as unavailable."""
 RECOVERY = 300
-"""The documented seconds for which a machine that a repair run saw down must be Ready again."""
+"""The documented seconds for which a machine that may hold a last copy must be Ready again."""
 SAYS_IT_IS_STUCK = re.compile(r"\[deadlock\]|the run keeps waiting, and grants no permit; next: ")
 NAMES_A_WAY_OUT = re.compile(r"\[(cycle|manual-delete|delete-machine|scale-down)\]")
 
@@ -86,15 +86,14 @@ def _timers(state: State, history: History) -> float:
     not_ready = any(machine.not_ready_since is not None for machine in state.machines.values())
     settling = AFTER_UPDATE if any(each.in_place for each in history.departures) else REVOKED_PERMIT
     waits = settling + settings.soak + settings.source_lag + settings.stable_for
-    recovery = RECOVERY if _is_back_after_a_repair_run(state, history) else 0
+    recovery = RECOVERY if _has_just_come_back(state, history) else 0
     return max(waits, recovery, settings.repair_after if not_ready else 0) + settings.poll_interval
 
 
-def _is_back_after_a_repair_run(state: State, history: History) -> bool:
+def _has_just_come_back(state: State, history: History) -> bool:
     earlier = (machine for each in history.between(state.at - RECOVERY, state.at) for machine in each.machines.values())
-    down = {each.name for each in earlier if each.was_ready and each.not_ready_since is not None}
-    repaired = any(run.repair and run.started <= state.at for run in history.runs)
-    return repaired and any(each.available and each.name in down for each in state.machines.values())
+    down = {each.name for each in earlier if each.was_ready and not each.available}
+    return any(each.available and each.name in down for each in state.machines.values())
 
 
 def _discards(action: Action, history: History, replacements: list[Replacement]) -> Iterator[Finding]:
@@ -123,6 +122,8 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
         excuse = "a hook cannot succeed" if failed else unchecked
         closed = {name for record in action.closed for name in record}
         successors = closed.union(*(each.candidates for each in replacements if each.machine in closed))
+        if any(not each.stores for each in state.machines.values()):
+            excuse = ""  # that machine can be replaced, and nobody can do a hook's work for it
         if any(_is_passed_over(name, state) for name in successors):
             excuse = excuse or "a failed successor must go first, but Cluster API asks for an older machine"
         yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
@@ -145,10 +146,15 @@ def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacemen
         others_down = state.shortfall(pool.name) > (not machine.available)
         if others_down or not machine.had_node or machine.down_since is not None:
             return "quorum"
+        if not state.check_passes and any(
+            not each.can_create and state.shortfall(each.name) for each in state.pools.values()
+        ):
+            return "the check needs a worker that is created only after the control plane's upgrade"
     # Beside a scale-up, there are more new machines than replacements, and any of them may be the added one.
     own = [each for each in replacements if machine.name in each.candidates]
     is_successor = bool(own) and all(len(each.candidates) <= len(own) for each in own)
     never_ready = not machine.was_ready and machine.watched and is_successor
-    if not state.check_passes and machine.had_node and not never_ready:
+    at_fault = not machine.available or state.source_broken
+    if not state.check_passes and machine.had_node and at_fault and not never_ready:
         return "a failing check may guard the last copy"
     return ""
