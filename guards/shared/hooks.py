@@ -54,6 +54,8 @@ It is not in VALUES, because other hooks may have a parameter or a `with` key of
 """
 ENTRY, GONE_AT, SKIP = "storage_entry", "gone_at", "skip_command"
 """The further values of a storage step: its entry, when the Machine was seen gone, and the command that skips it."""
+OTHERS = "other_records"
+"""A further value of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
 
 CALL = "call"
 """The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.

@@ -23,6 +23,8 @@ class Capacity:
     """What to do about each likely cause of a shortage, the likeliest first."""
     lowering: Remedy | None = None
     """How to want fewer, if `wanted` is a setting of the system. Its check would not heed our annotation."""
+    evidence: str = ""
+    """What the system itself says about a shortage."""
 
 
 def annotation_of(entry: Entry) -> str:
@@ -44,5 +46,5 @@ def shortage(
             accept = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{each.found}"
             on_purpose = Remedy(f"if you removed a disk on purpose, accept {each.found}", accept, Risk.SAFEGUARDS)
             cause = f"the storage of {machine} has not come back: there are {each.found} of {wanted} {each.what}"
-            return cause, (*each.causes, each.lowering or on_purpose)
+            return "; ".join(filter(None, (cause, each.evidence))), (*each.causes, each.lowering or on_purpose)
     return None

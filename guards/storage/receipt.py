@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass
 
 from pydantic import TypeAdapter
 
-from guards.shared.hooks import LONGEST_RESULT
+from guards.shared.hooks import LONGEST_RESULT, OTHERS
 from guards.shared.storage import Entry
 from guards.storage.steps import Record, Refused
 
@@ -53,7 +53,7 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
     if not values["prepared"]:
         raise Refused(f"{subject} is missing, as after a removal without a permit", final=True)
     try:
-        receipt = TypeAdapter(Receipt).validate_json(_expanded(values["prepared"]), strict=True)
+        receipt = _parsed(values["prepared"])
     except (ValueError, zlib.error):
         raise Refused(f"{subject} is unreadable", final=True) from None
     if receipt.version != VERSION:
@@ -64,7 +64,20 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
     return receipt
 
 
-def _expanded(text: str) -> str | bytes:
+def _parsed(text: str) -> Receipt:
     if text.startswith(_COMPRESSED):
-        return zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED), validate=True))
-    return text
+        text = zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED), validate=True)).decode()
+    return TypeAdapter(Receipt).validate_json(text, strict=True)
+
+
+def other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
+    """Return the receipts of the replacement's other machines that had data. Their own steps report unreadable ones."""
+    found = []
+    for text in json.loads(values.get(OTHERS) or "[]"):
+        try:
+            receipt = _parsed(text)
+        except (ValueError, zlib.error):
+            continue
+        if (receipt.version, receipt.entry, receipt.cluster) == (VERSION, *owner(entry, values)[:2]) and receipt.record:
+            found.append(receipt)
+    return found

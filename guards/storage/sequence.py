@@ -1,7 +1,7 @@
 """The storage step: it calls a system's functions in the order, and under the rules, that all systems share."""
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from typing import TypeVar
@@ -12,7 +12,7 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
 from guards.storage.capacity import shortage
 from guards.storage.profile import Profile
-from guards.storage.receipt import VERSION, Receipt, owner, read_receipt
+from guards.storage.receipt import VERSION, Receipt, other_receipts, owner, read_receipt
 from guards.storage.rules import Nodes, NodeState, may_return, objection
 from guards.storage.steps import FRESH, Action, Call, Record, Refused, System, node_named
 
@@ -21,6 +21,8 @@ T = TypeVar("T")
 PAUSE = 5.0
 LAST_RELEASE = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
+PROMPT_AFTER = 240.0
+"""For how many seconds a system may use a successor's disks by itself, before the step prompts it."""
 DENIALS = 3
 """The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
@@ -50,7 +52,9 @@ class Sequence:
         result = receipt.text()
         if receipt.record:
             try:
-                self._persist(lambda: self._apply(self.system.prepare, receipt.record), end)
+                others = other_receipts(self.call.entry, self.call.values)
+                step = self._of(receipt, others)
+                self._persist(lambda: step._apply(self.system.prepare, receipt.record), end)
             except Refused as refusal:
                 raise self._released(refusal, receipt.record) from None
         return result
@@ -76,12 +80,21 @@ class Sequence:
             if may_return(entry, values):
                 self._persist(partial(self.system.await_return, self.call, receipt.record), end)
             else:
-                self._persist(partial(self._discard, receipt, {}), end)
+                # What a retried successor has left behind may keep the next one from getting its disks.
+                lost = [each for each in other_receipts(entry, values) if each.machine != values["successor"]]
+                for each in (receipt, *lost):
+                    self._persist(partial(self._of(each, (receipt, *lost))._discard, each, {}), end)
             if values["successor"]:
-                self._persist(partial(self._require_capacity, receipt.record), end)
+                self._await_capacity(receipt.record, end)
         except Refused as refusal:
             raise self._released(refusal, receipt.record) from None
         self._release(receipt.record, max(end, self.monotonic() + LAST_RELEASE))
+
+    def _of(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "Sequence":
+        """Return the step for one of a replacement's machines, with the records of the others."""
+        values = {**self.call.values, "machine": receipt.machine, "node": receipt.node}
+        others = tuple(each.record for each in receipts if each is not receipt)
+        return replace(self, call=replace(self.call, values=values, others=others))
 
     def _discard(self, receipt: Receipt, first_seen: dict[NodeState | None, datetime]) -> None:
         """Discard what is left. Raises Refused unless nothing was, so that new evidence confirms the actions.
@@ -98,6 +111,19 @@ class Sequence:
 
         if done := self._apply(remaining, receipt.record):
             raise Refused(f"not yet confirmed: {done[-1].text}")
+
+    def _await_capacity(self, record: Record, end: float) -> None:
+        require = partial(self._require_capacity, record)
+        try:
+            self._persist(require, min(end, self.monotonic() + PROMPT_AFTER))
+        except Refused as refusal:
+            if refusal.final:
+                raise
+            try:
+                self._apply(self.system.prompt, record)
+            except (Refused, KubeError) as error:  # the capacity may still come, and its absence is what to report
+                self.call.say(f"not done: {error}")
+            self._persist(require, end)
 
     def _require_capacity(self, record: Record) -> None:
         call, capacities = self.call, self.system.capacity(self.call, record)

@@ -42,6 +42,8 @@ class Call:
     sleep: Callable[[float], None]
     say: Callable[[str], None]
     """Writes a line to the step's log."""
+    others: tuple["Record", ...] = ()
+    """In a retry, the records of the replacement's other machines. Those are gone, so their copies count as lost."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +82,9 @@ class System(Protocol):
 
     def capacity(self, call: Call, record: Record) -> list[Capacity]:
         """Once the copies are discarded or back, unless the machine was scaled away: count what has taken its place."""
+
+    def prompt(self, call: Call, record: Record) -> list[Action]:
+        """Once, if capacity stays missing: return what makes the system look at the successor's disks again."""
 
     def release(self, call: Call, record: Record | None) -> list[Action]:
         """Return what undoes `prepare`: after the machine, whatever the result, and at the end of a run (None)."""

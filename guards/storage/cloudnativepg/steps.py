@@ -39,6 +39,10 @@ def prepare(call: Call, record: Record) -> list[Action]:
     return []  # the operator switches the primary over when its Node is cordoned
 
 
+def prompt(call: Call, record: Record) -> list[Action]:
+    return []  # its controllers keep reconciling
+
+
 def release(call: Call, record: Record | None) -> list[Action]:
     return []
 

@@ -49,6 +49,10 @@ def capacity(call: Call, record: Record) -> list[Capacity]:
     return [usable_capacity(state, parse_record(record), call.values["successor_node"])]
 
 
+def prompt(call: Call, record: Record) -> list[Action]:
+    return []  # its controllers keep reconciling
+
+
 def release(call: Call, record: Record | None) -> list[Action]:
     return []
 

@@ -4,7 +4,7 @@ Only Rook's objects are read. The step before each machine asks Ceph itself, and
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
@@ -43,7 +43,9 @@ def copies(entry: Entry, reader: Client) -> Copies:
     apps = (MONITORS,) if wiped else (MONITORS, OSDS)
     claims = [name for app in apps for each in reader.list(DEPLOYMENT, namespace, app, _claims) for name in each]
     monitors, osds = _daemons(reader, namespace, MONITORS), _daemons(reader, namespace, OSDS)
-    last = list(lost_quorums(namespace, Counter(each.node for each in monitors)))
+    last = list(
+        lost_quorums(namespace, monitors, len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claims)))
+    )
     if wiped:
         for kind in POOL_OWNERS:
             for owner in reader.list(kind, namespace, "", dict):
@@ -69,10 +71,15 @@ def shortages(namespace: str, state: Health) -> Iterator[Shortage]:
             yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", look)
 
 
-def lost_quorums(namespace: str, monitors: Mapping[str, int]) -> Iterator[LastCopy]:
-    """Yield the Nodes without whose monitors no majority is left. Rook needs one to replace a monitor."""
-    for node, count in sorted(monitors.items()):
-        if 2 * count >= sum(monitors.values()):
+def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployments: int) -> Iterator[LastCopy]:
+    """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
+
+    A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
+    """
+    total = max(len(monitors), deployments)
+    for node in sorted({each.node for each in monitors}):
+        survivors = sum(each.ready and each.node != node for each in monitors)
+        if 2 * survivors <= total:
             text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
             fix = safe("wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
             yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, (fix,))

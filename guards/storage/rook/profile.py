@@ -52,6 +52,10 @@ def profile(entry: Entry) -> Profile:
         allow_empty=True,
     )
     pools = ("cephclusters", "cephblockpools", "cephfilesystems", "cephobjectstores")
+    deletions = (
+        Grant("apps", ("deployments",), ("delete",), namespace),
+        Grant("", ("pods",), ("delete",), namespace, advisory=True),  # restarts the operator
+    )
     return Profile(
         checks=(Check("health", STABLE_SECONDS, health), Check("recovery", 60, budgets)),
         steps=_WIPED if wiped else _KEPT,
@@ -65,7 +69,8 @@ def profile(entry: Entry) -> Profile:
         ),
         changes=(
             Grant("", ("pods/exec",), ("get", "create"), namespace, amounts_to_admin=_EXEC),
-            *([Grant("apps", ("deployments",), ("delete",), namespace)] if wiped else []),
+            Grant("", ("pods/log",), ("get",), namespace, advisory=True),
+            *(deletions if wiped else ()),
         ),
         tested="tested with Rook 1.16 on nodes in containers, without a CSI driver",
         manual="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "

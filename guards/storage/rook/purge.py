@@ -10,6 +10,11 @@ from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import FRESH, Action, Call, Refused
 
 
+def leaving(call: Call, recorded: Recorded) -> list[str]:
+    """Return the UUIDs of the OSDs on all machines that the replacement removes. The data must need none of them."""
+    return [*recorded.osds, *(uuid for record in call.others for uuid in record.get("osds", ()))]
+
+
 def purges(
     call: Call, toolbox: Toolbox, current: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
 ) -> list[Action]:
@@ -22,7 +27,7 @@ def purges(
             f"{what}: {named(alive)} is running, so its disk survived. Next: purge the others by hand; "
             "if replacements keep the disks, set `disks: kept`"
         )
-    if cause := why_unproven(toolbox, current, recorded.osds, call.sleep):
+    if cause := why_unproven(toolbox, current, leaving(call, recorded), call.sleep):
         raise Refused(f"{what}: {cause}. Next: repair Ceph, starting with {look}")
     claimed = {each.uuid for each in deployments if each.on_claim}
     if all(each.uuid in claimed for each in osds):
@@ -31,20 +36,21 @@ def purges(
             f"{toolbox.namespace} rook purge-osd {','.join(str(each.number) for each in osds)} --force`"
         )
     return [
-        Action(f"purge {each} ({each.uuid})", partial(_purge, toolbox, recorded, each))
+        Action(f"purge {each} ({each.uuid})", partial(_purge, call, toolbox, recorded, each))
         for each in osds
         if each.uuid not in claimed
     ]
 
 
-def _purge(toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
+def _purge(call: Call, toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
     """Archive an OSD's crash reports while its number is still its own, and purge it.
 
     `osd purge` waits for a manager, which forwards it as `purge-actual`. The monitors refuse that if the OSD is up.
     """
     crashes = [each["crash_id"] for each in toolbox.read("crash", "ls-new") if each["entity_name"] == str(osd)]
     current = map_of(toolbox, recorded.fsid)
-    if [each.number for each in current.having([osd.uuid])] != [osd.number] or others_down(current, recorded.osds):
+    renumbered = [each.number for each in current.having([osd.uuid])] != [osd.number]
+    if renumbered or others_down(current, leaving(call, recorded)):
         raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.by_hand('osd tree')}")
     for crash in crashes:
         toolbox.run("crash", "archive", crash)
@@ -73,6 +79,11 @@ def leftovers(
         if each.uuid in recorded.osds:
             delete = partial(call.changer().delete, DEPLOYMENT, toolbox.namespace, each.name, each.uid, each.version)
             yield Action(f"delete Deployment {toolbox.namespace}/{each.name}", delete)
+    yield from stale_keys(toolbox, current, recorded)
+
+
+def stale_keys(toolbox: Toolbox, current: OsdMap, recorded: Recorded) -> Iterator[Action]:
+    """Yield what removes the keys of the numbers that the successor's OSDs will get."""
     keys = {each["entity"] for each in toolbox.read("auth", "ls")["auth_dump"]}
     for number in current.next_numbers(len(recorded.osds)):
         if f"osd.{number}" in keys:

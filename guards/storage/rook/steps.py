@@ -1,13 +1,13 @@
 """What runs around each machine that has OSDs."""
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from pydantic import TypeAdapter, ValidationError
 
 from guards.kube.fields import string_map, text
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
-from guards.storage.rook import noout, purge, successor
+from guards.storage.rook import noout, operator, purge, successor
 from guards.storage.rook.evidence import map_of, why_unproven
 from guards.storage.rook.maps import osd_map
 from guards.storage.rook.objects import (
@@ -52,7 +52,7 @@ def prepare(call: Call, record: Record) -> list[Action]:
     current = map_of(toolbox, recorded.fsid)
     if call.entry.disks is Disks.KEPT:
         return noout.setting(toolbox, current, recorded.osds)
-    if cause := why_unproven(toolbox, current, recorded.osds, call.sleep):
+    if cause := why_unproven(toolbox, current, purge.leaving(call, recorded), call.sleep):
         raise Refused(
             f"Node {call.values['node']} must not be wiped: {cause}. Next: run {toolbox.by_hand('health detail')}; "
             "every pool needs min_size copies on other hosts"
@@ -78,8 +78,18 @@ def await_return(call: Call, record: Record) -> None:
 
 
 def capacity(call: Call, record: Record) -> list[Capacity]:
-    recorded = _parsed(record)
-    return [successor.capacity(_successor(call), map_of(toolbox_of(call), recorded.fsid), recorded)]
+    recorded, new = _parsed(record), _successor(call)
+    found = successor.capacity(new, map_of(toolbox_of(call), recorded.fsid), recorded)
+    is_unexplained = len(new.own) < found.wanted and found.found < found.wanted  # a Deployment has its own remedies
+    return [replace(found, evidence=operator.preparation(call)) if is_unexplained else found]
+
+
+def prompt(call: Call, record: Record) -> list[Action]:
+    recorded, toolbox = _parsed(record), toolbox_of(call)
+    if may_return(call.entry, call.values):
+        return []  # a kept OSD needs no new reconcile, and a purge is for a person to decide
+    keys = purge.stale_keys(toolbox, map_of(toolbox, recorded.fsid), recorded)
+    return [*keys, *operator.restart(call)]
 
 
 def release(call: Call, record: Record | None) -> list[Action]:

@@ -9,7 +9,7 @@ from uuid import NAMESPACE_OID, uuid5
 import pytest
 
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.shared.hooks import GONE_AT, VALUES, Phase
+from guards.shared.hooks import GONE_AT, OTHERS, VALUES, Phase
 from guards.shared.remedies import inspection, safe
 from guards.shared.storage import Disks, Entry, StorageKind
 from guards.storage.capacity import Capacity
@@ -54,6 +54,7 @@ class World:
     """When each disk was discarded, and how old the evidence was."""
     prepared: str = ""
     room: Capacity = FULL
+    prompts: list = field(default_factory=list)
 
     def run(self, phase: Phase, **values: str) -> str:
         call = Call(self.entry, dict.fromkeys(VALUES, "") | MACHINE | values, self, lambda: self, self.sleep, print)
@@ -99,6 +100,9 @@ class World:
     def await_return(self, call, record):
         if not self.back:
             raise Refused("disk a is not back")
+
+    def prompt(self, call, record):
+        return [Action("look again", lambda: self.prompts.append(self.seconds))]
 
     def capacity(self, call, record):
         return [self.room]
@@ -362,3 +366,41 @@ def test_failed_preparation_is_undone():
     with pytest.raises(Refused, match="no quorum"):
         world.before()
     assert not world.flagged
+
+
+def test_system_is_prompted_once_if_the_capacity_stays_missing():
+    world = World(room=replace(FULL, found=0, evidence="its job said: no disk")).before()
+    with pytest.raises(Refused, match="there are 0 of 2 disks; its job said: no disk"):
+        world.after()
+    (prompted,) = world.prompts
+    assert prompted < world.seconds - 300, "the system needs time to act on it"
+
+
+def test_system_is_not_prompted_if_the_capacity_comes_by_itself():
+    world = World().before()
+    world.after()
+    assert world.prompts == []
+
+
+def retried(world: World) -> str:
+    """Run the step before the successor w-4, which has the disk c, and return the value that passes its result on."""
+    world.disks, world.nodes = ["c"], {"bad": node("bad")}
+    return json.dumps([world.run(Phase.BEFORE_MACHINE, machine="w-4", node="bad")])
+
+
+def test_disks_of_a_retried_successor_are_discarded_before_the_first_machines_capacity_is_awaited():
+    world = World(room=replace(FULL, found=0)).before()
+    others = retried(world)
+    world.nodes = {"host": node("new")}
+    with pytest.raises(Refused, match="0 of 2"):
+        world.after(successor="w-5", **{OTHERS: others})
+    assert sorted(world.discarded) == ["a", "b", "c"]
+
+
+def test_disks_of_a_retried_successor_stay_while_its_node_still_runs():
+    world = World().before()
+    others = retried(world)
+    world.nodes["host"] = node("new")
+    with pytest.raises(Refused, match="Node bad still runs"):
+        world.after(successor="w-5", **{OTHERS: others})
+    assert "c" not in world.discarded

@@ -90,6 +90,9 @@ class Scripted:
                 return each
         raise NotFound(name)
 
+    def raw(self, path: str) -> bytes:
+        return self.answers[path.partition("?")[0]].encode()
+
     def delete(self, _kind: Kind, _namespace: str, name: str, uid: str, version: str) -> None:
         self.changes.append(f"delete {name} {uid} {version}")
 

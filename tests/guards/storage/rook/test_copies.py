@@ -72,13 +72,22 @@ def test_node_is_held_if_a_wipe_may_take_more_than_a_pool_can_lose(kind: str, sp
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
 @pytest.mark.parametrize(
     ("running", "finished", "held"),
-    [("aa bb cc", "aa aa", ""), ("aa bb", "az", "ab"), ("", "aa aa", "a"), ("bb cc", "aa aa", "")],
+    [("aa bb cc", "aa aa", ""), ("aa bb", "az", "ab"), ("", "aa aa", "a"), ("bb cc", "aa aa", "bc")],
     ids=["rebooted", "moved", "the only one is powered off", "one of three is powered off"],
 )
 def test_finished_pod_is_a_monitor_only_if_that_runs_nowhere(phase, running: str, finished: str, held: str) -> None:
     pods = [daemon("mon", *each) for each in running.split()]
     pods += [daemon("mon", *each, phase) for each in finished.split()]
     assert "".join(each.node for each in found(Disks.KEPT, Pod=pods).last) == held
+
+
+def test_only_ready_monitors_count_as_survivors_and_one_without_a_node_counts_as_a_member() -> None:
+    pods = [daemon("mon", *each) for each in ("aa", "bb", "cc")]
+    pods[2]["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
+    assert [each.node for each in found(Disks.KEPT, Pod=pods).last] == ["a", "b"]
+    five = [{"metadata": {"labels": {"app": "rook-ceph-mon"}}, "spec": {"template": {"spec": {}}}}] * 5
+    pods = [daemon("mon", *each) for each in ("aa", "bb", "cc")]
+    assert [each.node for each in found(Disks.KEPT, Pod=pods, Deployment=five).last] == ["a", "b", "c"]
 
 
 def test_node_that_was_shut_down_is_held_for_its_pool_and_one_that_rebooted_is_not() -> None:

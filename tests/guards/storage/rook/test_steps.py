@@ -1,6 +1,7 @@
 """What Rook's steps decide on each of Ceph's answers. `test_real_ceph.py` shows that Ceph gives such answers."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -9,7 +10,7 @@ from guards.shared.storage import Disks
 from guards.storage.rook import steps, toolbox
 from guards.storage.steps import FRESH, Refused
 from tests.guards.storage.rook.samples import osd_deployment
-from tests.guards.storage.rook.scripted import RECORD, Scripted, osd
+from tests.guards.storage.rook.scripted import RECORD, Scripted, osd, pod
 
 PURGE = "osd purge-actual osd.0 --yes-i-really-mean-it"
 DELETE = "delete rook-ceph-osd-0 u 7"
@@ -237,3 +238,43 @@ def test_osd_has_returned_once_it_answers_or_was_purged_by_hand(ceph: Scripted) 
     steps.await_return(ceph.call(Disks.KEPT), RECORD)
     ceph.osds[0].update(uuid="new", up=0)
     steps.await_return(ceph.call(Disks.KEPT), RECORD)
+
+
+def test_osds_of_the_replacements_other_machine_count_as_leaving(ceph: Scripted) -> None:
+    ceph.osds.append(osd(3, up=False))
+    with pytest.raises(Refused, match=r"osd\.3 of another machine is down"):
+        steps.prepare(ceph.call(), RECORD)
+    retry = replace(ceph.call(), others=(RECORD | {"osds": ["uuid-3"]},))
+    assert steps.prepare(retry, RECORD) == []
+    assert ceph.applied(steps.discard(retry, RECORD)) == [PURGE]
+
+
+def test_osd_of_the_replacements_other_machine_is_no_survivor(ceph: Scripted) -> None:
+    retry = replace(ceph.call(), others=(RECORD | {"osds": ["uuid-1"]},))
+    with pytest.raises(Refused, match="has 1 complete copies on other OSDs, and needs 2"):
+        steps.prepare(retry, RECORD)
+
+
+def without_a_new_osd(ceph: Scripted, phase: str) -> None:
+    del ceph.osds[0], ceph.objects["Deployment"][0]
+    job = pod("rook-ceph-osd-prepare", "a") | {"status": {"phase": phase}}
+    ceph.objects["Pod"] += [pod("rook-ceph-operator", "b"), job]
+
+
+@pytest.mark.parametrize(("phase", "restart"), [("Succeeded", ["delete rook-ceph-operator u 7"]), ("Running", [])])
+def test_operator_is_restarted_after_a_stale_key_is_gone_unless_it_is_preparing_the_successor(
+    ceph: Scripted, phase: str, restart: list[str]
+) -> None:
+    without_a_new_osd(ceph, phase)
+    ceph.answers["auth ls"]["auth_dump"].append({"entity": "osd.0"})
+    assert ceph.applied(steps.prompt(ceph.call(), RECORD)) == ["auth rm osd.0", *restart]
+
+
+def test_shortage_quotes_why_the_prepare_job_made_no_osd(ceph: Scripted) -> None:
+    without_a_new_osd(ceph, "Succeeded")
+    reason = 'cephosd: skipping device "sdb" because it contains a filesystem "ext4"'
+    lines = ("I | rookcmd: starting Rook", f"I | {reason}", "D | exec: Running command: lsblk")
+    ceph.answers["/api/v1/namespaces/rook-ceph/pods/rook-ceph-osd-prepare/log"] = "\n".join(lines)
+    assert [each.evidence for each in steps.capacity(ceph.call(), RECORD)] == [f"its prepare job said: {reason}"]
+    del ceph.objects["Pod"][-1]
+    assert [each.evidence for each in steps.capacity(ceph.call(), RECORD)] == ["Rook has run no prepare job there"]
