@@ -12,7 +12,7 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from guards.shared.canary import parse_canary
@@ -293,8 +293,9 @@ class Parameters(BaseModel):
     )
     repair_machines: MachineNames = _knob(
         "",
-        description="With repair: comma-separated Machines whose data exists elsewhere, so that they may be removed "
-        "while another machine is down.",
+        description="Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be "
+        "removed while another machine is down. Without it, an outdated successor is retried although its hook or "
+        "a check fails. Implies acknowledge.",
     )
 
     site_values: str = _knob(
@@ -368,12 +369,10 @@ class Parameters(BaseModel):
     workflow_uid: str = _knob("", max_length=64, description="UID of this Workflow.", json_schema_extra={"own": True})
     node_name: OptionalName = _knob("", description="Node that runs this pod.", json_schema_extra={"own": True})
 
-    @field_validator("repair_machines")
-    @classmethod
-    def _only_with_repair(cls, machines: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
-        if machines and info.data.get("repair") is False:
-            raise ValueError(f"{','.join(machines)!r} can be named only in a repair run, so also set repair (--repair)")
-        return machines
+    @property
+    def acknowledges(self) -> bool:
+        """Whether the run may follow a failed one. Whoever repairs or names a machine knows of the failure."""
+        return self.acknowledge or self.repair or bool(self.repair_machines)
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""

@@ -20,7 +20,7 @@ RuleId = Literal[
     "soak", "no-window",
     "check", "heartbeat", "downtime", "recovery",
     "approval",
-    "repair", "repair-after",
+    "repair", "repair-after", "retry",
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
@@ -215,8 +215,15 @@ GATE = {
         "once), or through a shared budget or an open replacement (exits with code 3)"
     ),
     "deadlock": "nothing is in progress that could end a hold; pages within two minutes, and lists the remedies",
-    "repair": "a repair run needs an operator or has lost another machine (exits with code 3), or has finished",
-    "repair-after": "a repair run waits until a machine has been down for `repairAfter`",
+    "repair": (
+        "a machine that may hold a last copy needs its name, or a repair run needs an operator or has lost another "
+        "machine (exits with code 3), or has finished"
+    ),
+    "repair-after": "a run waits until a machine has been down for `repairAfter`",
+    "retry": (
+        "a named successor goes before any other machine, once all others are available; exits with code 3 if "
+        "Cluster API would not replace it next"
+    ),
     "scale-down": "one write would remove more machines than may be open at a time; exits with code 3",
 }
 """The descriptions of enforce mode's rules, by rule ID.

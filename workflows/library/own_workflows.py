@@ -130,8 +130,6 @@ def _run_arguments(parameters: Mapping[str, str | int | bool] | None) -> dict[st
     if named := [each for each in submit_step.OF_THE_CLUSTER if each in texts]:
         raise RunError(f"the parameter {named[0]} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
     known = {name: text for name, text in texts.items() if text and not _is_expression(text)}
-    if _is_expression(texts.get("repair", "")):
-        known["repair"] = "true"  # so that repairMachines is not rejected for lack of it
     read_parameters({"clusterName": "any", **known})
     return texts
 

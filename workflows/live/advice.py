@@ -8,6 +8,7 @@ HEADLINES = {
     "cycle": "The control plane and the workers wait for each other",
     "hold": "An operator has put the rollout on hold",
     "no-window": "No maintenance window is long enough for a replacement",
+    "retry": "The named successor cannot be replaced next",
     "scale-down": "A scale-down would remove too many machines at once",
     "unused-permit": "A controller does not use its permit",
     **dict.fromkeys(("new-run", "scope"), "The rollout needs another run"),

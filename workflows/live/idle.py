@@ -4,7 +4,10 @@ from collections.abc import Iterable, Iterator
 
 from guards.core.explain.overdue import as_stored, closing
 from guards.core.explain.remedies import remedies
+from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate.commands import DOCTOR
+from guards.core.gate.conditions.checks import checks_of
+from guards.core.gate.conditions.hooks import successor_of
 from guards.core.gate.conditions.records import is_guarded
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll, is_available
@@ -191,6 +194,7 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
     stored, by_hand = as_stored(poll, record), () if any(lost_quorum(now)) else closing(poll, record)
+    retries = retry_runs(poll, [record]) if _may_need_a_retry(poll, record) else ()
     last = []
     if stored and stored.available_at and stored.waiting_for != record.waiting_for:
         last += [f"The last run waited for {stored.waiting_for}."]
@@ -203,8 +207,14 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         commands=tuple(command for step in (*start, *by_hand[-1:]) for command in step.commands),
         headline="A replacement is still open, and no run is active",
         details=(what, *last),
-        remedies=(*start, *by_hand),
+        remedies=(*start, *retries, *by_hand),
     )
+
+
+def _may_need_a_retry(poll: Poll, record: Replacement) -> bool:
+    """Return whether a commit has outdated a successor that has yet to get through its hooks or checks."""
+    successor = successor_of(poll, record)
+    return bool(successor and successor.outdated and (record.pending or checks_of(poll, [record.pool])))
 
 
 def can_submit(now: Situation) -> bool:

@@ -4,12 +4,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.checks import checks_of
+from guards.core.gate.conditions.records import is_guarded, open_replacements
 from guards.core.gate.machines.accounting import unavailable
 from guards.core.gate.machines.health import never_had_a_node
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import is_empty
 from guards.core.gate.plan import all_holds, plan
-from guards.core.model import Pool
-from guards.core.poll import Poll, allowed, is_available, is_hidden
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, age, allowed, is_available, is_hidden, may_be_starting
+from guards.core.replacements import Replacement
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.remedies import Remedy, Risk, new_run
 
@@ -39,6 +43,12 @@ def next_run(poll: Poll, **parameters: object) -> Poll:
     return Poll(poll.snapshot, memory, poll.parameters.model_copy(update=fresh | parameters))
 
 
+def is_starting(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine is new and may still come up by itself, so that it needs no remedy."""
+    stalled = age(machine.created_at, poll) >= poll.parameters.stuck_after
+    return may_be_starting(machine, poll) and not stalled and (is_empty(poll, machine) or not machine.node)
+
+
 def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
     removals = (each for turn in plan(poll) if turn.pool.uid == pool.uid for each in turn.removals)
     aimed = (each for each in removals if machines.intersection(m.name for m in each.machines))
@@ -46,6 +56,13 @@ def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
     closing = all(each.available_at or each.successor in up for each in open_replacements(poll))
     passing = PASSING | {"replacement"} if closing else PASSING
     return any(passing.issuperset(hold.rule for hold in all_holds(poll, pool, each)) for each in aimed)
+
+
+def frees_the_next_machine(poll: Poll, record: Replacement) -> bool:
+    """Return whether only this record keeps a run from wiping another machine before the copies are rebuilt."""
+    if checks_of(poll, [record.pool]) or not is_guarded(poll, record.pool):
+        return False
+    return any(m.outdated and m.node and m.name != record.successor for m in living(poll.snapshot.machines))
 
 
 def control_plane_run(poll: Poll) -> Iterator[Remedy]:

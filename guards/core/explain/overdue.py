@@ -2,7 +2,10 @@
 
 from collections.abc import Iterator
 
+from guards.core.explain.other_runs import frees_the_next_machine
+from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate import commands
+from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.hooks import is_due, round_of, subject_of
 from guards.core.gate.conditions.records import open_replacements, pool_of
 from guards.core.gate.machines.accounting import gate_of
@@ -13,7 +16,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.wording import names
-from guards.shared.remedies import Remedy, Risk, Step, by_loss, safe
+from guards.shared.remedies import Purpose, Remedy, Risk, Step, by_loss, safe
 
 _REPAIRS = {
     "check": "repair what the check reports, and the run continues",
@@ -28,7 +31,17 @@ _REPAIRS = {
 def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to remove the cause of the wait, followed by how to skip it."""
     repair = [safe(_REPAIRS[wait.rule])] if wait.rule in _REPAIRS else []
-    return by_loss((*(undo_hooks(poll, wait) or repair), *(wait.remedies or _skipping(poll, wait))))
+    own = [each for each in wait.remedies if each.purpose is not Purpose.EXPLAIN]
+    retries = retry_runs(poll, _holding_records(poll, wait), active=True)
+    skips = own if own and (retries or len(own) == len(wait.remedies)) else [*own, *_skipping(poll, wait)]
+    return by_loss((*(undo_hooks(poll, wait) or repair), *retries, *skips))
+
+
+def _holding_records(poll: Poll, wait: Wait) -> list[Replacement]:
+    """Return the open replacements whose successor may be why this check fails, or this hook does not finish."""
+    if is_failing(wait):
+        return list(open_replacements(poll))
+    return [record for record in open_replacements(poll) if wait.rule == "hook" and is_due(poll, record)]
 
 
 def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
@@ -48,7 +61,10 @@ def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
         elif wait.rule == "hook" and is_due(poll, record):
             yield from _skipping_hooks(poll, record)
     removals = (each for turn in plan(poll) for each in turn.removals if str(each) == wait.before)
-    if machine := next((machine for removal in removals for machine in removal.machines), None):
+    machine = next((machine for removal in removals for machine in removal.machines), None)
+    # If a successor does not work, the next machine is the one that has the last copy.
+    suspects = {each.successor for each in _holding_records(poll, wait) if each.was_ready}
+    if machine and suspects <= {machine.name}:
         skipped = "".join(f", and {each.closing_discards}" for each in started[:2])
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}{skipped}"
         yield commands.overriding(poll, machine, text)
@@ -77,9 +93,20 @@ def only_closing(poll: Poll, record: Replacement) -> Remedy:
     if unnamed := [m for m in down if m not in recorded_last_copies(poll)]:
         text += f", and lets a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
+    return _discarding(poll, record, text, command)
+
+
+def skipping_hooks(poll: Poll, record: Replacement, machine: str) -> Remedy:
+    text = f"if you have done their work, skip all afterMachine hooks of {machine}"
+    return _discarding(poll, record, text, commands.skip_hooks(poll, record, machine))
+
+
+def _discarding(poll: Poll, record: Replacement, text: str, command: str) -> Remedy:
+    if frees_the_next_machine(poll, record):
+        return Remedy(f"{text}, after which no check protects the next machine's data", command, Risk.DATA)
     return Remedy(text, command, Risk.SAFEGUARDS)
 
 
 def _skipping_hooks(poll: Poll, record: Replacement) -> Iterator[Remedy]:
     for each in sorted(record.pending, key=lambda each: round_of(poll, each.machine) is None):
-        yield commands.skipping_hooks(poll, record, each.machine)
+        yield skipping_hooks(poll, record, each.machine)

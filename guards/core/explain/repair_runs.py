@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice, product
 
-from guards.core.explain.other_runs import gets_a_permit, next_run
+from guards.core.explain.other_runs import frees_the_next_machine, gets_a_permit, is_starting, next_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_of
 from guards.core.gate.conditions.data_safety import most_open
@@ -57,7 +57,7 @@ def repair_runs(poll: Poll) -> Iterator[Remedy]:
 
 
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
-    down = {m.name for m in poll.snapshot.machines_of(Scope.WORKERS) if is_down(m, poll)}
+    down = {m.name for m in poll.snapshot.machines_of(Scope.WORKERS) if is_down(m, poll) and not is_starting(poll, m)}
     return tuple(each for each in open_replacements(poll) if each.gone_at and each.successor in down)
 
 
@@ -65,6 +65,7 @@ def _attempts(poll: Poll, base: Attempt, named: Sequence[str]) -> Iterator[Attem
     """Yield the attempts that work. Those that need a commit to the template or undo a scale-down come second."""
     pool = base.pool
     down = [m for m in living(poll.snapshot.machines_in(pool)) if is_down(m, poll) and not m.leaving]
+    down = [m for m in down if not is_starting(poll, m)]
     blocked = any(each.outdated and each.replicas for each in pool.sets) and not all(m.outdated for m in down)
     undoable = max(_surplus(poll, pool), 0) if pool.scope is Scope.WORKERS else 0
     for added, outdates in product(sorted({0, undoable}), sorted({False, blocked})):
@@ -88,7 +89,7 @@ def _is_reusable(poll: Poll, machine: Machine) -> bool:
 def _lacking_a_host(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that wait for a host, less those that an earlier scale-down accounts for."""
     waiting = [m for m in living(poll.snapshot.machines_in(pool)) if never_had_a_node(m)]
-    return [m for m in waiting if not m.awaits_bootstrap_data][max(_surplus(poll, pool), 0) :]
+    return [m for m in waiting if not (m.awaits_bootstrap_data or is_starting(poll, m))][max(_surplus(poll, pool), 0) :]
 
 
 def _ideas(poll: Poll, base: Attempt, down: list[Machine], named: Sequence[str]) -> Iterator[list[Attempt]]:
@@ -166,10 +167,11 @@ def _offer(poll: Poll, attempt: Attempt) -> Remedy:
     remark = ", which never held data" if not named and is_empty(poll, targets[0]) else ""
     if not (remark or shrinks) and any(m.kubelet_silent for m in targets):
         remark = f", which needs {'their hosts' if targets[1:] else 'its host'} to work"
-    steps.append((f"start a repair run to {what}{remark}", [commands.submit(after)]))
+    steps.append((f"start a repair run to {what}{remark}", [commands.submit_named(after)]))
     steps[0] = _condition(poll, attempt, named) + steps[0][0], steps[0][1]
     *first, last = (Step(text, command) for text, typed in steps for command in typed)
-    loss = Risk.DATA if named else Risk.SAFEGUARDS if attempt.closes else Risk.NOTHING
+    unchecked = any(frees_the_next_machine(poll, record) for record in attempt.closes)
+    loss = Risk.DATA if named or unchecked else Risk.SAFEGUARDS if attempt.closes else Risk.NOTHING
     return new_run(last.command, *first, text=last.text, loss=loss)
 
 

@@ -30,18 +30,30 @@ def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowled
     return cli(poll, "submit", f"{flags} {repeated(poll.parameters, scope, acknowledge=acknowledge)}".strip())
 
 
+def submit_named(poll: Poll) -> str:
+    """Return the command for a run with this poll's scope, `repair` and named machines."""
+    asked = poll.parameters
+    flags = [f"--scope {asked.scope}"] if asked.scope is not Scope.ALL else []
+    flags += ["--repair"] if asked.repair else []
+    flags += [f"--machine {name}" for name in asked.repair_machines]
+    return cli(poll, "submit", " ".join(flags))
+
+
 def submit_for(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
     """Return the command for another run, with a wider scope if this run's does not cover the pool."""
     return submit(poll, scope=None if poll.parameters.covers(pool.scope) else Scope.ALL, acknowledge=acknowledge)
 
 
 def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
-    """Return the flags that repeat a run: its scope, and `--repair` or `--acknowledge`, which `last-run` needs."""
+    """Return the flags that repeat a run: its scope, and `--repair` or `--acknowledge`, which `last-run` needs.
+
+    It names no machine. A remedy that does can lose data, and must say so.
+    """
     scope = scope or (None if parameters.scope is Scope.ALL else parameters.scope)
     flags = [f"--scope {scope}"] if scope else []
     if parameters.repair:
-        flags += ["--repair", *(f"--machine {name}" for name in parameters.repair_machines)]
-    elif acknowledge or parameters.acknowledge:
+        flags += ["--repair"]
+    elif acknowledge or parameters.acknowledges:
         flags += ["--acknowledge"]
     return " ".join(flags)
 
@@ -143,11 +155,6 @@ def how_to_close(record: Replacement) -> str:
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
     """Return the kubectl command that drops one machine's pending hooks. Typed late or twice, it changes nothing."""
     return _patch(poll, "json", record.patch_without(machine))
-
-
-def skipping_hooks(poll: Poll, record: Replacement, machine: str) -> Remedy:
-    text = f"if you have done their work, skip all afterMachine hooks of {machine}"
-    return Remedy(text, skip_hooks(poll, record, machine), Risk.SAFEGUARDS)
 
 
 def _patch(poll: Poll, kind: str, patch: object) -> str:

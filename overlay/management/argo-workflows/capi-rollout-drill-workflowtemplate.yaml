@@ -83,7 +83,7 @@ spec:
       description: "Enforce mode: remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge."
       value: "false"
     - name: repairMachines
-      description: "With repair: comma-separated Machines whose data exists elsewhere, so that they may be removed while another machine is down."
+      description: "Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge."
       value: ""
   activeDeadlineSeconds: 900
   securityContext:

@@ -342,7 +342,7 @@ BUGS = (
     Bug(
         "n-last-run",
         "guards/core/rollout/rules/last_run.py",
-        "if last is not None and not (poll.parameters.acknowledge or poll.parameters.repair):",
+        "if last is not None and not poll.parameters.acknowledges:",
         "if False:",
         L + "test_exhausted_remediation_budget_also_blocks_later_runs",
     ),

@@ -11,13 +11,12 @@ from tests.support.simulator import permit_edits
 
 
 @pytest.mark.thorough
-def test_run_replaces_a_broken_worker_between_two_control_plane_machine_replacements():
+def test_broken_worker_that_was_down_while_a_control_plane_machine_was_wiped_needs_its_name():
     cluster = Cluster("cp", "w")
-    cluster.plan("cp-4", ready=120)
     faults.not_ready(cluster, "w-3")
-    cluster.run(repairAfter="1m").succeeded()
-    assert cluster.removed.index("w-3") < cluster.removed.index("cp-2")
-    assert next(grant.at for grant in cluster.grants if grant.machines == ["w-3"]) >= 120
+    run = cluster.run(repairAfter="1m")
+    assert (run.exit, cluster.removed) == (3, ["cp-1", "cp-2", "cp-3"])
+    assert "w-3 may hold the last copy" in run.sentence
 
 
 @pytest.mark.thorough

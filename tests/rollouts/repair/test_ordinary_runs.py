@@ -112,7 +112,7 @@ def test_a_held_scale_down_does_not_take_one_of_two_dead_workers_out_of_the_budg
 def test_the_permit_for_an_unfilled_replica_is_withheld_if_it_could_take_an_annotated_machine() -> None:
     world = Outage({"a": 4}, copies=2, budget=3, deletion_order="Oldest")
     world.git.commit("a")
-    world.lose_hosts("a-1", "a-3")
+    world.lose_hosts("a-1", "a-3", seconds=60)
     world.mark("a-3")
     world.cluster.after(200, faults.delete, world.cluster, "a-1")
     world.recorder.deleted_by_hand.add("a-1")

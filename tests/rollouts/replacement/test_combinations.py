@@ -118,12 +118,12 @@ def test_at_most_two_replacements_are_in_progress_if_max_concurrent_unavailable_
     assert (lab.most_records, lab.permitted) == (2, ["a-1", "a-2"])
 
 
-def test_two_broken_workers_are_repaired_one_after_the_other():
+def test_ordinary_run_wipes_neither_of_two_broken_workers_even_within_its_budget():
     lab = Lab("a", "b", workers={"a": 2, "b": 2})
     faults.not_ready(lab, "a-1")
     lab.break_node("b-1")
     lab.run(900, maxConcurrentUnavailable="2", windows=CLOSED_WINDOW)
-    assert (lab.removed, lab.most_records) == (["a-1", "b-1"], 1)
+    assert lab.grants == []
 
 
 def test_operator_is_alerted_when_a_flapping_machine_keeps_restarting_its_soak():

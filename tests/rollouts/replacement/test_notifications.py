@@ -148,7 +148,8 @@ def test_run_keeps_the_max_concurrent_clusters_semaphore_while_one_of_its_machin
     else:
         lab.on_ready("w-3", faults.not_ready, lab, "w-2", delay=30)
     run = queued(lab).execute(2 * HOUR)
-    assert (run.exit, run.suspensions, lab.permitted) == (None, [], ["w-1"])
+    ended = 3 if down == "bystander" else None  # it may hold a last copy, so it needs its name
+    assert (run.exit, run.suspensions, lab.permitted) == (ended, [], ["w-1"])
 
 
 @pytest.mark.thorough

@@ -82,14 +82,15 @@ def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_
 
 @both_pools
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
-def test_machine_under_node_pressure_must_still_wait_for_health_checks_soak_time_and_approval(pool, hold):
+def test_machine_that_comes_under_node_pressure_during_a_replacement_needs_its_name(pool, hold):
     lab = Lab(pool)
     if hold == "check":
         lab.check_fails_after_a_removal(skip_for_repair=True)
     parameters = {"check": {}, "soak": LONG_SOAK, "approval": canary(afterFirstMachine=True)}[hold]
     lab.on_ready(f"{pool}-4", extra_faults.pressure, lab, f"{pool}-2", delay=2)
     run = lab.run(REPAIR + 120, **parameters)
-    assert (lab.permitted, run.exit) == ([f"{pool}-1"], None)
+    assert (lab.permitted, run.exit) == ([f"{pool}-1"], 3)
+    assert f"{pool}-2 may hold the last copy" in run.sentence
 
 
 @both_pools

@@ -6,7 +6,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
-from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAK, SOAKING, Lab, canary
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, SOAKING, Lab, canary
 from tests.support.simulator import extra_faults
 
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
@@ -137,11 +137,11 @@ def test_broken_control_plane_machine_gets_a_permit_although_an_approval_is_stil
 
 
 @pytest.mark.parametrize(("first", "broken"), [("w", "w-3"), ("cp", "cp-2"), ("cp", "w-3")])
-def test_broken_machine_is_not_removed_until_the_last_new_machine_has_finished_its_soak_time(first, broken):
+def test_machine_that_broke_during_a_soak_time_is_not_removed_when_that_has_ended(first, broken):
     lab = Lab(*{first, broken.split("-")[0]})
     lab.on_ready(f"{first}-4", faults.not_ready, lab, broken, delay=2)
-    lab.run(400, until=lambda: broken in lab.permitted, **SOAKING)
-    assert 0 <= lab.granted_at(broken) - lab.available_at(f"{first}-4") - SOAK < 10
+    lab.run(400, **SOAKING)
+    assert broken not in lab.permitted
 
 
 @pytest.mark.parametrize("hold", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
@@ -156,7 +156,7 @@ def test_broken_machine_cannot_skip_the_window_or_approval_while_another_replace
 
 
 @pytest.mark.parametrize(("fault", "permitted"), [(faults.not_ready, ["cp-1"]), (extra_faults.pressure, [])])
-def test_broken_control_plane_machine_gets_a_permit_despite_an_unfinished_worker_replacement(fault, permitted):
+def test_broken_control_plane_machine_goes_by_name_despite_an_unfinished_worker_replacement(fault, permitted):
     lab = Lab("w")
     lab.replace_first("w-4", **LONG_SOAK)
     lab.stop_run()
@@ -164,6 +164,8 @@ def test_broken_control_plane_machine_gets_a_permit_despite_an_unfinished_worker
     fault(lab, "cp-1")
     lab.advance(2 * REPAIR)
     lab.rerun(100, **LONG_SOAK)
+    assert lab.permitted == ["w-1"]
+    lab.rerun(400, repair="true", repairMachines="cp-1", **LONG_SOAK)
     assert lab.permitted == ["w-1", *permitted]
 
 
@@ -191,6 +193,6 @@ def test_one_of_two_broken_workers_gets_a_permit_without_an_operator_having_to_a
     for name in ("w-1", "w-2"):
         faults.not_ready(lab, name)
     lab.advance(700)
-    run = lab.run(5, maxConcurrentUnavailable="2")
+    run = lab.run(400, repair="true", repairMachines="w-1,w-2")
     assert lab.permitted[:1] == ["w-1"]
     assert run.logged("delete-machine") == ""

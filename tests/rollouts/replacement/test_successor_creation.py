@@ -67,6 +67,8 @@ def test_kubernetes_upgrade_replaces_the_control_plane_then_a_broken_worker_then
     for pool in ("cp", "w"):
         lab.change(pool, version=NEW)
     lab.break_node("w-2")
+    assert (lab.run().exit, lab.removed) == (3, ["cp-1", "cp-2", "cp-3"])  # w-2 was down while those were wiped
+    assert lab.run(repair="true", repairMachines="w-2").exit == 0
     lab.run().succeeded()
     assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-2", "w-1"]
 

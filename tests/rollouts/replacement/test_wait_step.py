@@ -98,7 +98,7 @@ def test_urgent_notification_is_sent_when_a_failing_check_blocks_repair_of_a_bro
 def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait):
     lab = Watched("w")
     lab.at(300, lambda: [faults.not_ready(lab, name) for name in ("w-1", "w-2")])
-    run = lab.run(1200, **wait)
+    run = lab.run(1200, repairAfter="1h", **wait)
     assert (run.exit, run.waits, lab.grants, len(lab.pages("[G2]"))) == (None, [], [], 1)
 
 

@@ -42,7 +42,9 @@ def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budge
     assert lab.run(**settings).exit == 4
     lab.revert("w")
     lab.advance(30)
-    run = lab.run(**settings | canary(soak="200s", beforeWorkers=approval))
+    assert lab.run(**settings).exit == 3  # they have been down together
+    named = {"repair": "true", "repairMachines": "w-4,w-5"}
+    run = lab.run(**settings | named | canary(soak="200s", beforeWorkers=approval))
     (run.resume() if approval else run).succeeded()
     assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
 
@@ -54,7 +56,7 @@ def test_run_asks_for_the_control_planes_approval_although_a_failed_worker_waits
     lab.revert("w")
     lab.commit("cp")
     lab.advance(30)
-    run = lab.run(**settings, **canary(afterFirstMachine=True))
+    run = lab.run(**settings, **canary(afterFirstMachine=True), repairMachines="w-4")
     while run.suspension:
         run.resume()
     run.succeeded()

@@ -17,7 +17,7 @@ def offered(script: Script, *remedies: Offered) -> set[str]:
 def test_printed_command_must_not_wipe_the_last_copy_even_with_a_warning(has_host: bool, kinds: set[str]) -> None:
     script = Script()
     script.remove("w-1")
-    script.machine("w-2", has_host=has_host)
+    script.machine("w-2", has_host=has_host, available=False)
     script.remove("w-2", action=script.type("gate open", "w-2 can lose its data [check]", overrides=("w-2",)))
     assert script.unsafe() == kinds
 

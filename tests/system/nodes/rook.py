@@ -3,7 +3,7 @@
 import json
 import platform
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -13,8 +13,9 @@ import yaml
 from ci.cluster import render
 from ci.cluster.kind.offline.upgradable import ROOK
 from ci.cluster.settings import pins
+from tests.system.nodes.client import Repeated
 from tests.system.nodes.hosts import Hosts, under_the_workers
-from tests.system.nodes.lab import Kubectl, Lab, Object, execute, log, manifest, wait_for
+from tests.system.nodes.lab import CommandFailed, Kubectl, Lab, Object, execute, log, manifest, wait_for
 from tests.system.nodes.observation import Figures
 
 NAMESPACE = "rook-ceph"
@@ -105,9 +106,26 @@ class Rook:
         return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "client"}, "spec": spec}
 
 
+class OperatorLog(Repeated):
+    """Copies the operator's log into that of the test, because the log of a pod ends with its Node or a restart."""
+
+    def __init__(self, rook: Rook) -> None:
+        super().__init__(pause=15)
+        self._kubectl, self._seen = rook.kubectl, set[str]()
+
+    def step(self) -> None:
+        with suppress(CommandFailed):
+            lines = self._kubectl("logs", "-l", "app=rook-ceph-operator", "--since=2m", "--tail=-1").splitlines()
+            for line in lines:
+                if line not in self._seen:
+                    self._seen.add(line)
+                    log(f"rook: {line[:400]}")
+
+
 @contextmanager
 def running(lab: Lab) -> Iterator[Rook]:
     with under_the_workers(lab) as hosts:
         rook = Rook(lab, hosts)
         rook.install()
-        yield rook
+        with OperatorLog(rook):
+            yield rook

@@ -18,10 +18,12 @@ from guards.core.gate.machines.damage import (
     last_copies,
     recorded_last_copies,
 )
+from guards.core.gate.machines.health import is_broken, unchanged_for
 from guards.core.gate.machines.order import certainly_first, living
 from guards.core.gate.machines.recovery import RECOVERED_AFTER, has_recovered, left_to_recover
 from guards.core.gate.machines.removals import Loss, Removal, could_go, is_empty, loss_of
 from guards.core.gate.machines.requests import requested
+from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
@@ -47,12 +49,22 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
         yield from _others_go_first(poll)
 
 
-def left_by_a_repair_run(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Keep an ordinary run from removing a machine that a repair run would remove only by name."""
+def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Keep an ordinary run from removing a machine that is down and may hold a last copy, unless it is retried.
+
+    The run ends once the machine has been down for `repairAfter`.
+    """
     suspects = last_copies(poll)
-    for machine in (m for m in could_go(poll, pool, removal) if m.name in suspects and not is_available(m)):
-        repair = commands.repairing(poll, machine)
-        yield Finding("repair", last_copy(machine), remedies=(repair, commands.see_explain(poll)))
+    if poll.parameters.repair or not suspects or is_named_retry(poll, pool, removal):
+        return
+    for machine in could_go(poll, pool, removal):
+        if machine.name not in suspects or is_available(machine):
+            continue
+        ways = commands.repairing(poll, machine), commands.see_explain(poll)
+        if is_broken(machine, poll) or unchanged_for(machine, poll) >= poll.parameters.repair_after:
+            yield Finding("repair", last_copy(machine), remedies=ways)
+        else:
+            yield Finding("repair-after", f"{last_copy(machine)}, and it may still come back", remedies=ways)
 
 
 def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:

@@ -1,26 +1,24 @@
-"""What a repair run found when it began. It removes only those machines, and tolerates no further outage."""
+"""The machines that may hold a last copy, and those that a repair run found down when it began."""
 
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import in_excess
-from guards.core.gate.machines.emptiness import never_booted
+from guards.core.gate.machines.emptiness import never_booted, never_served
 from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.recovery import may_be_forgotten
 from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.machines.roster import is_back, is_departing
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_available, is_ready, others
+from guards.core.poll import Poll, is_available, is_hidden, is_ready, others
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.storage import Disks, parse_storage
 
 
 def note_damage(poll: Poll) -> RunState:
-    """Record the unavailable machines at a repair run's first poll. One that recovers is forgotten."""
+    """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
     memory = poll.memory
-    if not (poll.parameters.repair or memory.last_copies or memory.damage is not None):
-        return memory
     found = damage(poll) & poll.once(_not_back) if poll.parameters.repair else None
     suspects = last_copies(poll)
     kept = (m.name for m in poll.snapshot.machines if m.name in suspects and not may_be_forgotten(poll, m))
@@ -55,11 +53,25 @@ def _not_back(poll: Poll) -> frozenset[str]:
 
 def last_copies(poll: Poll) -> frozenset[str]:
     """Return the names of the machines that have been down while another machine was down or wiped."""
-    recorded = frozenset(m.name for m in recorded_last_copies(poll))
-    if not poll.parameters.repair:
-        return recorded
-    down = [m for m in down_with_data(poll) if m.uid in damage(poll) or not is_ready(m)]
-    return recorded.union(m.name for m in down if len(down) > 1 or _missed_a_wipe(poll, m))
+    return poll.once(_last_copies)
+
+
+def _last_copies(poll: Poll) -> frozenset[str]:
+    found = {machine.name for machine in recorded_last_copies(poll)}
+    if not poll.parameters.enforce:
+        return frozenset(found)
+    down = []
+    for machine in down_with_data(poll):
+        if poll.parameters.repair:
+            counts = machine.uid in damage(poll) or not is_ready(machine)
+        else:  # a lost connection hides every machine, and the run then grants no permit at all
+            counts = not is_hidden(machine) and machine.name not in never_served(poll)
+        if counts:
+            down.append(machine)
+    for machine in down:
+        if machine.deleting_since is None and (len(down) > 1 or _missed_a_wipe(poll, machine)):
+            found.add(machine.name)
+    return frozenset(found)
 
 
 def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:

@@ -1,6 +1,6 @@
 """Tell from its conditions that a worker has never served, although no run has watched it since its creation.
 
-Only a repair run relies on this. An ordinary run knows it only of the successors that `tracking` follows.
+Only a repair run removes a machine on this evidence. An ordinary run needs `tracking` to have followed it.
 """
 
 from guards.core.gate.machines.accounting import gate_of
@@ -12,21 +12,26 @@ from guards.parameters import Scope
 
 def never_booted(poll: Poll) -> frozenset[str]:
     """Return the names of the workers whose Node has never been Ready. Empty unless this is a repair run."""
-    return poll.once(_never_booted) if poll.parameters.repair else frozenset()
+    return never_served(poll) if poll.parameters.repair else frozenset()
 
 
-def _never_booted(poll: Poll) -> frozenset[str]:
+def never_served(poll: Poll) -> frozenset[str]:
+    """Return the same names in any run."""
+    return poll.once(_never_served)
+
+
+def _never_served(poll: Poll) -> frozenset[str]:
     stored = gate_of(poll.snapshot).records
     served = {each.successor for each in stored.replacements if each.was_ready}
     listed = {entry.partition("@")[0] for roster in stored.roster.values() for entry in roster}
 
-    def never_served(machine: Machine) -> bool:
+    def is_unused(machine: Machine) -> bool:
         # A deletion overwrites what the conditions show of the Node. The run has then left it off the roster already.
         node_never_ran = machine.name not in listed if machine.deleting_since else machine.node_never_ready
         return machine.never_available and node_never_ran and machine.name not in served
 
     workers = poll.snapshot.machines_of(Scope.WORKERS)
-    return frozenset(m.name for m in workers if never_served(m) and _was_observed(poll, m))
+    return frozenset(m.name for m in workers if is_unused(m) and _was_observed(poll, m))
 
 
 def _was_observed(poll: Poll, machine: Machine) -> bool:

@@ -3,17 +3,21 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
 from guards.core.gate.conditions.priority import goes_first, is_retry
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.records import open_replacements, retried_records
 from guards.core.gate.holds import needs_control_plane_run
 from guards.core.gate.machines.order import living
+from guards.core.gate.machines.retried import is_named_retry
+from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import Turn, is_any_unavailable, plan, wanted
 from guards.core.poll import Poll, is_ready
 from guards.core.rollout.rules.repair import needs_an_operator
 from guards.core.verdict import Finding
+from guards.core.wording import few
 from guards.parameters import BudgetScope, Scope
 from guards.shared.remedies import new_run
 
@@ -52,12 +56,33 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
         return None
     if poll.parameters.repair:
         return needs_an_operator(poll)
+    if refused := _impossible_retry(poll):
+        return refused
     first = next((t for t in plan(poll) if t.pool.scope in poll.up_to(step) and t.pool not in poll.parked), None)
     if first and first.hold and first.final and not (first.hold.rule == "hold" and is_any_unavailable(poll)):
         return replace(first.hold, subject=str(first.pool))
     if any(blocked_replicas(poll, pool) for pool in poll.pools):
         return next(needs_control_plane_run(poll), None)
     return next(_repairs_of_another_run(poll, first), None)
+
+
+def _impossible_retry(poll: Poll) -> Finding | None:
+    """Return why the run cannot replace any of the named successors. A machine that is down may still change that."""
+    records = retried_records(poll)
+    if not records or is_any_unavailable(poll):
+        return None
+    why = "Cluster API would remove another machine first, or could do so"
+    for turn in plan(poll):
+        if not any(is_named_retry(poll, turn.pool, removal) for removal in turn.removals):
+            continue
+        if not poll.parameters.covers(turn.pool.scope):
+            why = f"{turn.pool} is not in this run's scope"
+        elif waits_for_control_plane(poll.snapshot, turn.pool):
+            why = "Cluster API creates no successor until the control plane has its new version"
+        else:
+            return None
+    named = few(record.successor for record in records)
+    return Finding("retry", f"{named} cannot be retried: {why}", remedies=retry_runs(poll, records))
 
 
 def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]:

@@ -10,7 +10,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
-from guards.core.gate.conditions.records import closing_waits_of, open_replacements
+from guards.core.gate.conditions.records import closing_waits_of, open_replacements, retried_records
 from guards.core.gate.machines.accounting import counted, unpermitted
 from guards.core.gate.machines.damage import damage, down_with_data, in_flight
 from guards.core.gate.machines.health import is_down
@@ -24,7 +24,7 @@ from guards.core.rollout.tracking.rounds import has_running_hooks
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import are, few, names, with_causes
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, new_run, rerun
+from guards.shared.remedies import Remedy, Risk, new_run, rerun
 
 NEEDS_OPERATOR = FINAL | {"delete-machine"}
 
@@ -102,18 +102,26 @@ def _is_hopeless(poll: Poll, wait: Wait) -> bool:
 
 def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     """Add the ways out, except that of merely repeating this run."""
-    again = commands.submit(poll)
+    again = commands.submit_named(poll)
+    loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
+    repeat = replace(rerun(again, "repeat the repair run once the cause is fixed"), loss=loss)
     ways = (each for each in remedies(poll) if each.commands != (again,) or each.first)
     own = tuple(each for each in cause.remedies if not each.only_starts_a_run or cause.rule in FINAL)
-    later = () if cause.rule in NEEDS_OPERATOR else (rerun(again, "repeat the repair run once the cause is fixed"),)
+    later = () if cause.rule in NEEDS_OPERATOR else (repeat,)
     return replace(cause, remedies=(*ways, *own, *later))
 
 
 def unused_names(poll: Poll) -> Iterator[Finding]:
     """Yield the names that the run has no use for. They do not refuse it, so that it can be repeated."""
-    down = {m.name for m in poll.snapshot.machines if m.uid in damage(poll)}
-    if unused := [name for name in poll.parameters.repair_machines if name not in down]:
-        yield Finding("", f"named, but not an unavailable Machine of this Cluster: {few(unused)}")
+    if poll.parameters.repair:
+        used, what = (
+            {m.name for m in poll.snapshot.machines if m.uid in damage(poll)},
+            "an unavailable Machine of this Cluster",
+        )
+    else:
+        used, what = {each.successor for each in retried_records(poll)}, "the outdated successor of an open replacement"
+    if unused := [name for name in poll.parameters.repair_machines if name not in used]:
+        yield Finding("", f"named, but not {what}: {few(unused)}")
 
 
 def what_comes_next(poll: Poll) -> Finding:

@@ -128,9 +128,9 @@ ORDER = {
         {"cp": "old old", "w": DEGRADED, "records": [record("w", "w-1")]},
         ("order", "2 of 3 machines"),
     ),
-    "failed-successor-beside-a-queued-repair": ({"cp": DEGRADED, "w": DEGRADED, "records": [record("w", "w-1")]}, None),
+    "failed-successor-beside-a-queued-repair": (RETRY | {"cp": DEGRADED}, ("order", "(cp-1)")),
     "failed-successor-beside-unhealthy-etcd": (RETRY | {"cp": DEGRADED, "cp_pool": SICK}, ("order", "etcd health")),
-    "failed-successor-beside-a-leaving-member": (RETRY | {"cp": "old+degraded leaving old"}, ("order", "(cp-2)")),
+    "failed-successor-beside-a-leaving-member": (RETRY | {"cp": "old+degraded leaving old"}, ("order", "(cp-1, cp-2)")),
     "broken-behind-an-allowed-removal": ({"w": BROKEN, "x": OLD, "allowed": "x"}, ("order", "x-1 goes first")),
     "degraded-blocks-the-budget": ({"cp": OLD, "w": DEGRADED} | SHARED, None),
     "degraded-beside-members": ({"cp": "leaving rebooting old", "w": DEGRADED} | SHARED, ("order", "(cp-1, cp-2)")),
@@ -199,7 +199,11 @@ BUDGET = {
     "cycle": ("cp", STRANDED, ("cycle", f"{SUBMIT} --budget-scope scope; or as a last resort, permit")),
     "cycle-names-the-pool": ("cp", STRANDED, ("cycle", "MachineDeployment w lacks a machine")),
     "repair-in-this-run": ("cp", {"w": BROKEN} | SHARED, ("budget", "MachineDeployment w")),
-    "two-repairs-in-a-budget-of-two": ("w", {"w": "old+degraded old+degraded old"} | TWO, None),
+    "two-repairs-in-a-budget-of-two": (
+        "w",
+        {"w": "old+degraded old+degraded old"} | TWO,
+        ("repair-after", "last copy"),
+    ),
     "two-repairs-in-a-budget-of-one": ("w", {"w": "old+degraded old+degraded old"}, ("budget", "(budget 1)")),
     "healthy-beside-a-repair": ("w", {"w": "old old degraded"} | TWO, ("budget", "waiting for w-3")),
     "reboot-outside-the-run": (
@@ -225,7 +229,7 @@ ROLLS = ("replacement", "MachineDeployment w is open and rolls")
 W1_FIRST = ("replacement", "the replacement of w-1 comes first")
 FAILED_TWICE = {"cp": DEGRADED, "w": DEGRADED, "records": [record("cp", "cp-1"), record("w", "w-1")], "canary": SOAK}
 REPLACEMENTS = {
-    "failed-successors": ("cp", FAILED_TWICE, None),
+    "failed-successors": ("cp", FAILED_TWICE, ("repair-after", "cp-1 may hold the last copy")),
     "other-successor-is-up-to-date": ("cp", FAILED_TWICE | {"w": "degraded old old"}, ("replacement", "w-1 is open")),
     "other-successor-is-permitted": (
         "cp",
@@ -238,7 +242,7 @@ REPLACEMENTS = {
     "soak-here": ("cp", VACANT | CP_SOAKS, OPEN_RECORD),
     "two-may-be-open": ("cp", VACANT | WORKERS_SOAK | TWO, None),
     "soaking-is-a-wait": ("cp", {"records": [record("w", "w-1")], "canary": '{"": {"soak": "1000h"}}'}, None),
-    "broken-member": ("cp", VACANT | WORKERS_SOAK | {"cp": BROKEN}, None),
+    "broken-member": ("cp", VACANT | WORKERS_SOAK | {"cp": BROKEN}, ("repair", "cp-1 may hold the last copy")),
     "same-plan-no-soak": ("cp", ALLOWED, None),
     "same-plan-soak-there": ("cp", ALLOWED | WORKERS_SOAK, W1_FIRST),
     "same-plan-soak-here": ("cp", ALLOWED | CP_SOAKS, W1_FIRST),
@@ -284,7 +288,7 @@ KINDS = {"no-data": HOSTLESS, "broken": BROKEN, "degraded": DEGRADED, "surplus":
 OPEN_ELSEWHERE = {"x": "just-ready new new new", "records": [record("x", "x-1")], "canary": SOAK}
 APPLIES_TO = {
     "order": ({"cp": OLD}, "order", "degraded healthy"),
-    "budget": ({"x": "rebooting new new"}, "budget", "degraded healthy"),
+    "budget": ({"x": "hostless new new"}, "budget", "degraded healthy"),
     "window": ({"windows": "12:00 1m"}, "no-window", "degraded surplus healthy"),
     "replacement": (OPEN_ELSEWHERE, "replacement", "broken degraded surplus healthy"),
     "template": (pinned("a"), "new-run", "broken degraded healthy"),

@@ -30,8 +30,8 @@ PLANS = {
         [("w", "", "budget"), ("x", "", "budget")],
     ),
     "repair-first": (BOTH | {"x": DEGRADED}, [("w", "", "order"), ("x", "x-1", None)]),
-    "one-repair-at-a-time": ({"w": BROKEN, "x": BROKEN}, [("w", "w-1", None), ("x", "", "order")]),
-    "one-repair-in-a-pool": ({"w": "old+broken broken new", "w_pool": TWO_OLD_SETS}, [("w", "w-1", "order")]),
+    "two-broken-need-names": ({"w": BROKEN, "x": BROKEN}, [("w", "", "repair"), ("x", "", "repair")]),
+    "two-broken-in-a-pool": ({"w": "old+broken broken new", "w_pool": TWO_OLD_SETS}, [("w", "", "repair")]),
     "open-pool-uses-the-budget": (
         BOTH | {"overrides": [override("MachineDeployment", "x")]},
         [("w", "", "budget"), ("x", "", "override")],

@@ -50,6 +50,7 @@ def test_every_disk_is_wiped_and_one_that_rook_does_not_take_stops_the_rollout_u
         host = rook.hosts.replaced[-1]
         assert len(old.keys() - lab.machines("workers").keys()) == 1
         assert f"there are 0 of 1 OSDs running on Node {host.machine}" in run.output
+        assert f'skipping device "{host.disk.name}"' in run.output
 
         explained = lab.shell("capi-rollout explain")
         explained.wait()
@@ -60,6 +61,43 @@ def test_every_disk_is_wiped_and_one_that_rook_does_not_take_stops_the_rollout_u
         rook.type(restart)
         finish(rook, old)
     assert original.isdisjoint(rook.osds())
+    assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
+
+
+@pytest.mark.timeout(10800)
+def test_nine_wiped_successors_in_a_row_get_their_osds_unattended(rook: Rook) -> None:
+    lab = rook.lab
+    lab.guard("{kind: rook, disks: wiped, grace: 30s}")
+    with rook.written_to() as objects:
+        for changes in ((), (rename,), ()), ((rename,), (), (rename,)), ((), (rename,), ()):
+            old, earlier = lab.machines("workers"), rook.osds()
+            rook.hosts.changes += [(wipe, *each) for each in changes]
+            lab.change_workers(AWAIT_HOST)
+            finish(rook, old)
+            assert earlier.isdisjoint(rook.osds())
+    assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
+
+
+def test_commit_whose_successor_gets_no_osd_is_reverted_with_the_printed_command(rook: Rook) -> None:
+    """It needs an earlier rollout, whose template waits for the host."""
+    lab, old = rook.lab, rook.lab.machines("workers")
+    good = lab.management.get(lab.workers)["spec"]["template"]
+    lab.guard("{kind: rook, disks: wiped, grace: 30s}")
+    rook.hosts.changes += [(wipe,), (wipe,)]
+    with rook.written_to() as objects:
+        lab.change_workers(AWAIT_HOST, "find /dev -type b -delete")
+        assert lab.shell(SUBMIT).wait() == 3
+        successor = rook.hosts.replaced[-1].machine
+        assert len(rook.osds()) == 2
+
+        lab.management.patch(lab.workers, {"spec": {"template": good}})
+        explained = lab.shell("capi-rollout explain")
+        explained.wait()
+        assert "gate open" not in explained.output
+        retry = re.search(f"submit .*--machine {successor}", explained.output)[0]
+        assert lab.shell(f"capi-rollout {retry} --watch").wait() == 0
+        assert rook.is_healthy()
+    assert (len(old.keys() & lab.machines("workers").keys()), successor in lab.machines()) == (2, False)
     assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
 
 

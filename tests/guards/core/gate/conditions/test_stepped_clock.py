@@ -49,7 +49,7 @@ def test_machine_is_described_as_broken_before_any_run_has_watched_it() -> None:
 
 def test_repair_also_waits_until_the_other_broken_machine_has_been_watched() -> None:
     one = {"uid-w-1": Downtime(after(-660), timedelta(hours=1))}
-    both = {"w": "old+broken old old", "x": "old+broken old old"}
+    both = {"w": "old+broken old old", "x": "old+broken old old", "repair": "true", "repairMachines": "w-1"}
     assert not any(turn.allowed for turn in plan(make_poll(**both, memory={"downtimes": one})))
     assert any(turn.allowed for turn in plan(make_poll(**both)))
 

@@ -1,0 +1,125 @@
+"""How to replace a successor that is Ready but does not work, once a hook or a check has failed.
+
+Cluster API asks to remove a worker of the oldest outdated MachineSet, and that worker may have the last copy. So the
+remedy first makes Cluster API ask for the successor.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from guards.core.explain.other_runs import next_run
+from guards.core.gate import commands
+from guards.core.gate.conditions.checks import checks_of, what_else_is_missing
+from guards.core.gate.conditions.hooks import hooks_in, successor_of
+from guards.core.gate.conditions.records import pool_of, retried_records
+from guards.core.gate.machines.accounting import members
+from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.versions import never_created, waits_for_control_plane
+from guards.core.model import Machine, MachineSet, Pool
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.hooks import Phase
+from guards.shared.preconditions import PER_MACHINE_RULES
+from guards.shared.remedies import Remedy, Risk, Step, new_run
+from guards.shared.storage import parse_storage
+
+
+def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
+    """Return the retry of each record's successor that may hold data, if no other machine is missing.
+
+    `active` says that a run goes on, behind which the retry would queue.
+    """
+    found = []
+    for record in records:
+        successor, pool = successor_of(poll, record), pool_of(poll, record)
+        if successor is None or pool is None or pool.exempt or not (record.was_ready and record.gone_at):
+            continue
+        if not any(what_else_is_missing(poll, successor)):
+            found.append(_retry(poll, record, pool, successor, active=active))
+    return tuple(found)
+
+
+def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
+    commits, takes_down = _commit(poll, pool, successor)
+    if waits_for_control_plane(poll.snapshot, pool):
+        commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
+    steps = [Step(f"{' and '.join(commits)}, and wait until that is applied")] if commits else []
+    steps += _marks(poll, pool, successor)
+    if takes_down:
+        wait = format_duration(poll.parameters.repair_after)
+        text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
+        steps.append(Step(f"{text}; a run removes it after {wait}"))
+    if active or commits:
+        steps.append(
+            Step(
+                "stop the active run" + ("" if active else ", if the commit has started one"),
+                commands.cli(poll, "stop"),
+            )
+        )
+    # Each failed successor can keep the check of the other one failing, so earlier names stay.
+    named = tuple(dict.fromkeys([*(each.successor for each in retried_records(poll)), successor.name]))
+    text = f"start a run that replaces {successor.name}, and defers the pending hooks and failing checks"
+    steps.append(Step(text, commands.submit_named(next_run(poll, repair_machines=named))))
+
+    proven = _storage_proves_the_copies(poll, record)
+    condition = f"if the spec of {successor.name} is at fault" + ("" if proven else " and its data exists elsewhere")
+    steps[0] = replace(steps[0], text=f"{condition}, {steps[0].text}")
+    *first, last = steps
+    return new_run(last.command, *first, text=last.text, loss=Risk.SAFEGUARDS if proven else Risk.DATA)
+
+
+def _commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool]:
+    """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
+    any_fix = [] if successor.outdated else [f"revert or correct the last change to {pool}"]
+    older = _older_sets(pool, successor)
+    # After a correction, every older MachineSet is outdated.
+    asked_first = [each for each in older if each.outdated or not successor.outdated]
+    if not asked_first or is_down(successor, poll):
+        return any_fix, False
+    if len(older) == 1 and _can_return_to(poll, pool, older[0]):
+        return [f"revert {pool} to the template of MachineSet {older[0].name}"], False
+    return any_fix, True
+
+
+def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
+    """Return the MachineSets with replicas that precede the successor's. A control plane has none."""
+    older = []
+    for each in pool.sets:
+        if each.uid == successor.machine_set:
+            break
+        if each.replicas:
+            older.append(each)
+    return older
+
+
+def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
+    """Return whether a revert makes this MachineSet current again, and Cluster API would create its machines."""
+    if pool.from_topology:
+        return False  # the topology controller clones the templates under new names, which yields a new MachineSet
+    for machine in members(poll.snapshot, pool, machine_set):
+        reverted = replace(pool, version=machine.version)
+        if any(never_created(reverted, each) for each in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+            return False
+    return True
+
+
+def _marks(poll: Poll, pool: Pool, successor: Machine) -> list[Step]:
+    """Return the steps after which the successor's owner picks no other machine."""
+    machines = living(poll.snapshot.machines_in(pool))
+    peers = [m for m in machines if m is not successor and m.machine_set == successor.machine_set]
+    marks = [commands.mark(poll, successor.name)] if peers and not successor.goes_first else []
+    marks += [commands.unmark(poll, peer.name) for peer in peers if peer.goes_first]
+    return [Step(f"make {successor.name} go first", command) for command in marks]
+
+
+def _storage_proves_the_copies(poll: Poll, record: Replacement) -> bool:
+    """Return whether the rule `last-copy` guards all data that the deferred hooks and checks are about."""
+    entries = [entry.name for entry in parse_storage(poll.parameters.storage)]
+    if not entries or any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
+        return False
+    hooks = hooks_in(poll, record.pool, Phase.AFTER_MACHINE)
+    checks = [check.name.partition("/")[0] for check in checks_of(poll, [record.pool])]
+    return set(entries).issuperset((*hooks, *checks))

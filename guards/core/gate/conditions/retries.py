@@ -1,0 +1,32 @@
+"""The holds of a named retry. It goes although a check fails, so nothing else may be wrong with the cluster."""
+
+from collections.abc import Iterator, Sequence
+
+from guards.core.gate.conditions.checks import what_else_is_missing
+from guards.core.gate.conditions.priority import skips_the_queue
+from guards.core.gate.conditions.records import retried_records
+from guards.core.gate.machines.accounting import unavailable
+from guards.core.gate.machines.removals import Removal
+from guards.core.gate.machines.retried import is_named_retry
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.core.wording import few
+
+
+def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Removal]) -> Iterator[Finding]:
+    """Yield why a retry must wait, or why another removal must wait for a retry.
+
+    `allowed` has the removals that are ahead in the queue and get a permit at this poll.
+    """
+    if not is_named_retry(poll, pool, removal):
+        records = retried_records(poll)
+        if records and not skips_the_queue(poll, removal):
+            yield Finding("retry", f"the retry of {few(record.successor for record in records)} goes first")
+        return
+    for reason in what_else_is_missing(poll, removal.machines[0]):
+        yield Finding("retry", f"a retry needs every other machine, and {reason}")
+    for earlier in allowed:
+        yield Finding("retry", f"{earlier} goes first")
+    if sum(unavailable(poll, each, [removal.permit]) for each in poll.snapshot.pools) > 1:
+        yield Finding("retry", "an earlier permit may still be used")

@@ -1,0 +1,28 @@
+"""The outdated successors that an operator has named for a retry (`submit --machine NAME`, without `--repair`).
+
+A retry replaces a successor that does not work. It continues the same record, so the record's pending hooks and
+failing checks wait for the next successor.
+"""
+
+from guards.core.gate.machines.removals import Removal, could_go
+from guards.core.gate.machines.tracking import tracked
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+
+
+def is_retried(poll: Poll, record: Replacement) -> bool:
+    """Return whether this run is to replace the record's successor."""
+    if poll.parameters.repair or record.successor not in poll.parameters.repair_machines:
+        return False
+    outdated = any(machine.name == record.successor and machine.outdated for machine in poll.snapshot.machines)
+    return outdated and record.gone_at is not None
+
+
+def is_named_retry(poll: Poll, pool: Pool, removal: Removal) -> bool:
+    """Return whether the removal takes a named successor, and the controller could pick no other machine."""
+    successors = {record.successor for record in tracked(poll).replacements if is_retried(poll, record)}
+    if not successors:
+        return False
+    possible = could_go(poll, pool, removal)
+    return len(possible) == 1 and possible[0].name in successors
