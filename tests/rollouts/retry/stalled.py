@@ -1,0 +1,39 @@
+"""Clusters whose rollout has stopped at a successor that is Ready, but has no storage."""
+
+import pytest
+
+from tests.rollouts.repair.outage import Outage
+from tests.rollouts.replicated.model.facts import Offered
+from tests.rollouts.replicated.scenario import NO_STORAGE
+
+ONLY_A_HOOK = {"hooks": True, "unchecked": True, "rebuild": 5}
+"""Copies are rebuilt before the `afterMachine` hook ends, as if it waited for them."""
+GUARDS = pytest.mark.parametrize("guard", [ONLY_A_HOOK, {}], ids=["hook", "check"])
+
+
+def stalled(pool: str = "a", workers: dict[str, int] | None = None, **options) -> Outage:
+    """Replace the pool's first machine from a bad commit. A check fails on its successor, and so does any hook."""
+    workers = workers or {"a": 2}
+    copies = 3 if pool == "cp" else workers[pool]
+    world = Outage(workers, **{"copies": copies, "storage_pools": (pool,), "deletion_order": "Oldest"} | options)
+    world.git.commit(pool, bad=(pool, NO_STORAGE))
+    world.run(seconds=300)
+    assert world.removed == [f"{pool}-1"]
+    return world
+
+
+def reverted(pool: str = "a", workers: dict[str, int] | None = None, **options) -> Outage:
+    world = stalled(pool, workers, **options)
+    world.git.revert(pool)
+    world.cluster.advance(30)
+    return world
+
+
+def correct(world: Outage, *pools: str) -> None:
+    world.git.commit(*pools)
+    world.cluster.advance(30)
+
+
+def retries(world: Outage) -> list[Offered]:
+    """Return the remedies of `explain` that name a machine for a run."""
+    return [each for each in world.remedies() if " submit " in each.text and "--machine" in each.text]

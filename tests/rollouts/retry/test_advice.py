@@ -1,0 +1,176 @@
+"""The remedies for a successor that does not work, and the losses that they declare."""
+
+import re
+
+import pytest
+
+from guards.shared.storage import encode_storage
+from guards.simulator import faults
+from tests.rollouts.repair.outage import REPAIR_AFTER, Outage
+from tests.rollouts.replicated.advice import commands_in, remedies_in
+from tests.rollouts.replicated.scenario import NO_STORAGE
+from tests.rollouts.retry.stalled import GUARDS, correct, retries, reverted, stalled
+from tests.support.hooks.argo import AFTER, BEFORE
+from tests.support.storage.cloudnativepg import KEPT, World, serve
+
+pytestmark = pytest.mark.thorough
+
+LETS_GO = r"(?:--machine|--pool|delete machine) ([\w-]+)"
+WAYS = {"mark": r"machine {} \S+/delete-machine=", "revert": "template of MachineSet", "down": "take {} down"}
+
+
+def after_a_good_commit(size, *, finished, version="v1.35.0", **guard):
+    """Replace one worker from a good commit, or with `finished` all of them, and then one from a bad commit."""
+    world = Outage({"a": size}, copies=size, deletion_order="Oldest", **guard)
+    world.install(waive="kubelet-skew,version-skew")
+    world.cluster.change("a", version=version)
+    world.git.commit("a")
+    if not finished:
+        world.on("ready", world.cluster.hold)
+    world.run()
+    world.cluster.cluster.annotations.pop("capi-rollout/hold", None)
+    world.cluster.touch(world.cluster.cluster)
+    world.install(waive="")
+    world.cluster.change("a", version="v1.35.0")
+    world.git.commit("a", bad=("a", NO_STORAGE))
+    world.run(seconds=600)
+    assert len(world.removed) == (size if finished else 1) + 1
+    return world
+
+
+SITUATIONS = {
+    "control plane": (lambda **guard: stalled("cp", **guard), "mark"),
+    "one older MachineSet": (stalled, "revert"),
+    "two older MachineSets": (lambda **guard: after_a_good_commit(3, finished=False, **guard), "down"),
+    "version too old": (lambda **guard: after_a_good_commit(2, finished=True, version="v1.31.0", **guard), "down"),
+}
+
+
+@GUARDS
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guard):
+    build, way = SITUATIONS[situation]
+    world = build(**guard)
+    successor, before = world.cluster.machines()[-1], world.removed
+    correct(world, successor.pool.name)
+    world.run(seconds=600)
+    (retry,) = retries(world)
+    assert [name for name, text in WAYS.items() if re.search(text.format(successor.name), retry.text)] == [way]
+    history = world.history
+    texts = [each.text for each in (*history.log, *history.notices, *world.remedies())]
+    assert set(re.findall(LETS_GO, "\n".join(texts))) == {successor.name}
+    world.take(next(each for each in world.explained() if "--machine" in each.command)).succeeded()
+    assert world.removed[len(before)] == successor.name
+
+
+def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
+    world = Outage({"a": 2}, deletion_order="Oldest")
+    world.cluster.check(lambda: len(world.removed) != 2)
+    world.git.commit("a")
+    world.run(seconds=600)
+    correct(world, "a")
+    (retry,) = retries(world)
+    assert [name for name, text in WAYS.items() if re.search(text.format("a-4"), retry.text)] == ["mark"]
+    world.mark("a-4")
+    world.run("--machine a-4").succeeded()
+    assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
+
+
+@GUARDS
+def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
+    world = stalled(**guard)
+    correct(world, "a")
+    down = world.cluster.seconds
+    world.fail("a-3", seconds=30)
+    world.run("--machine a-3").succeeded()
+    assert (world.removed, world.removed_at("a-3") >= down + REPAIR_AFTER) == (["a-1", "a-3", "a-2"], True)
+
+
+@GUARDS
+@pytest.mark.parametrize("corrected", [False, True], ids=["bad commit", "corrected"])
+@pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
+def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard):
+    world = stalled(pool, **guard)
+    if corrected:
+        correct(world, pool)
+    world.run(seconds=3600)
+    pages = "\n".join(each.text for each in world.history.notices if each.urgent)
+    assert (set(re.findall(LETS_GO, pages)), "gate open" in pages) == ({successor}, False)
+
+
+@GUARDS
+@pytest.mark.parametrize("pool", ["a", "cp"])
+def test_retry_can_lose_data(pool, guard):
+    assert [each.loss for each in retries(reverted(pool, **guard))] == ["data"]
+
+
+@pytest.mark.parametrize(
+    ("waive", "own", "loses"),
+    [("", "", False), ("last-copy/db/pg-1", "", True), ("last-copy", "", True), ("local-volume/db/x", "", True),
+     ("disruption-budget/db/pg", "", False), ("", "hook", True), ("", "check", True)],
+)  # fmt: skip
+def test_retry_loses_no_data_if_an_unwaived_storage_entry_proves_the_other_copies(monkeypatch, waive, own, loses):
+    serve(World(["a-1", "a-2", "a-3"]), monkeypatch)
+    world = Outage({"a": 2}, copies=2, hooks=True)
+    cluster, (passes,) = world.cluster, world.cluster.checks.values()
+    cluster.hooks = {"": {BEFORE: [KEPT.name], AFTER: [*["purge"] * (own == "hook"), KEPT.name]}}
+    if own != "check":
+        cluster.checks.clear()
+    cluster.check(passes, f"{KEPT.name}/instances")
+    world.install(storage=encode_storage([KEPT]), **{"waive": waive} if waive else {})
+    world.git.commit("a", bad=("a", NO_STORAGE))
+    world.run().refused("hook")
+    world.git.revert("a")
+    cluster.advance(30)
+    assert [each.loss == "data" for each in retries(world)] == [loses]
+
+
+@pytest.mark.parametrize(("unchecked", "loss"), [(True, "data"), (False, "safeguards")])
+def test_discarding_hooks_can_lose_data_unless_a_check_holds_the_next_machine(unchecked, loss):
+    world = stalled(hooks=True, unchecked=unchecked)
+    correct(world, "a")
+    assert {each.loss for each in world.remedies() if each.discards} == {loss}
+
+
+def second_failure(**options):
+    """Let a-2 fail during an ordinary run, while the only other copy of a volume is being wiped."""
+    world = Outage({"a": 3}, copies=2, unchecked=True, soak=240, **options)
+    world.git.commit("a")
+    world.on("removal", lambda: world.fail("a-2", seconds=0), delay=5)
+    world.run(seconds=600)
+    world.cluster.advance(900)
+    return world
+
+
+@pytest.mark.parametrize("options", [{}, {"budget": 2}], ids=["run failed", "within the budget"])
+@pytest.mark.parametrize("checked", [True, False], ids=["passing check", "no check"])
+@pytest.mark.parametrize("flags", ["", "--machine a-2", "--repair"])
+def test_machine_that_an_ordinary_run_saw_miss_a_wipe_stays(options, checked, flags):
+    world = second_failure(**options)
+    if checked:
+        world.cluster.check(skip_for_repair=True)
+    world.run("--acknowledge", flags).refused("repair")
+    assert "a-2" not in world.permitted
+
+
+def test_no_run_that_is_offered_as_harmless_wipes_the_last_copy():
+    world = second_failure()
+    runs = [each for each in world.remedies() if " submit " in each.text]
+    assert {each.loss for each in runs if "--machine a-2" in each.text} == {"data"}
+    for remedy in (each for each in runs if each.loss != "data"):
+        world.type(commands_in(remedy.text)[-1].command)
+    assert world.permitted == ["a-1"]
+
+
+@pytest.mark.parametrize("second", [True, False], ids=["another has failed", "alone"])
+@pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
+def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw, second):
+    world = Outage({"a": 3}, copies=2)
+    world.git.commit("a", bad=("a", flaw))
+    if second:
+        world.on("removal", faults.not_ready, world.cluster, "a-2", delay=60)
+    run = world.run(seconds=240)
+    assert not world.cluster.is_ready("a-4")
+    texts = [each.text for each in world.remedies() if not each.discards] + remedies_in(run.sentence)
+    assert [text for text in texts if re.search(r"\ba-4\b", text)] == []
+    assert any("a-2" in text for text in texts) == second
