@@ -27,10 +27,13 @@ class Receipt:
     """Empty if the Node object did not exist."""
     boot_id: str
     record: Record
+    retried: bool = False
+    """Whether the machine was a successor that did not work, so that the next one must not take after it."""
 
     def text(self) -> str:
         """Return the receipt as JSON, compressed only if it must be. Raises Refused if the run would not store it."""
-        text = json.dumps(asdict(self), separators=(",", ":"))
+        fields = {key: value for key, value in asdict(self).items() if key != "retried" or value}
+        text = json.dumps(fields, separators=(",", ":"))
         if len(text) > LONGEST_RESULT:
             text = _COMPRESSED + base64.b64encode(zlib.compress(text.encode(), 9)).decode()
         if len(text) > LONGEST_RESULT:

@@ -64,7 +64,8 @@ class Sequence:
         node = self._node(name) or NodeState("", "", reports=False, ready_since=None)
         record = self.system.record(self.call) if name else {}
         self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
-        return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record)
+        retried = bool(other_receipts(self.call.entry, self.call.values))
+        return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record, retried)
 
     def _after(self, end: float) -> None:
         entry, values = self.call.entry, self.call.values
@@ -84,7 +85,7 @@ class Sequence:
                 lost = [each for each in other_receipts(entry, values) if each.machine != values["successor"]]
                 for each in (receipt, *lost):
                     self._persist(partial(self._of(each, (receipt, *lost))._discard, each, {}), end)
-            if values["successor"]:
+            if values["successor"] and not receipt.retried:  # the step of the first machine waits for its capacity
                 self._await_capacity(receipt.record, end)
         except Refused as refusal:
             raise self._released(refusal, receipt.record) from None
@@ -94,7 +95,7 @@ class Sequence:
         """Return the step for one of a replacement's machines, with the records of the others."""
         values = {**self.call.values, "machine": receipt.machine, "node": receipt.node}
         others = tuple(each.record for each in receipts if each is not receipt)
-        return replace(self, call=replace(self.call, values=values, others=others))
+        return replace(self, call=replace(self.call, values=values, others=others, retried=receipt.retried))
 
     def _discard(self, receipt: Receipt, first_seen: dict[NodeState | None, datetime]) -> None:
         """Discard what is left. Raises Refused unless nothing was, so that new evidence confirms the actions.

@@ -44,6 +44,8 @@ class Call:
     """Writes a line to the step's log."""
     others: tuple["Record", ...] = ()
     """In a retry, the records of the replacement's other machines. Those are gone, so their copies count as lost."""
+    retried: bool = False
+    """Whether the record is that of a successor that did not work. The next successor inherits nothing from it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -194,7 +194,7 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
     stored, by_hand = as_stored(poll, record), () if any(lost_quorum(now)) else closing(poll, record)
-    retries = retry_runs(poll, [record]) if _may_need_a_retry(poll, record) else ()
+    retries = retry_runs(poll, [record]) if _may_need_a_retry(now, record) else ()
     last = []
     if stored and stored.available_at and stored.waiting_for != record.waiting_for:
         last += [f"The last run waited for {stored.waiting_for}."]
@@ -211,10 +211,15 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
     )
 
 
-def _may_need_a_retry(poll: Poll, record: Replacement) -> bool:
-    """Return whether a commit has outdated a successor that has yet to get through its hooks or checks."""
-    successor = successor_of(poll, record)
-    return bool(successor and successor.outdated and (record.pending or checks_of(poll, [record.pool])))
+def _may_need_a_retry(now: Situation, record: Replacement) -> bool:
+    """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
+    poll, failure = now.poll, last_failure(now)
+    successor, checks = successor_of(poll, record), checks_of(poll, [record.pool])
+    if successor and successor.outdated:
+        return bool(record.pending or checks)
+    readings = (poll.snapshot.readings.get(check) for check in checks)
+    failing = any(each and each.passing_since is None for each in readings)
+    return failing or bool(record.pending and failure and "hook" in failure.rules)
 
 
 def can_submit(now: Situation) -> bool:

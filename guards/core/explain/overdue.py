@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from guards.core.explain.other_runs import frees_the_next_machine
+from guards.core.explain.other_runs import frees_the_next_machine, is_starting
 from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import is_due, round_of, subject_of
+from guards.core.gate.conditions.hooks import is_due, round_of, subject_of, successor_of
 from guards.core.gate.conditions.records import open_replacements, pool_of
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import down_with_data, recorded_last_copies
@@ -82,6 +82,9 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
     There are none if the record was only inferred from the Machines, because every poll would infer it again, or
     while the old Machine exists, because that uses the budget with or without a record.
     """
+    successor = successor_of(poll, record)
+    if successor and is_starting(poll, successor):
+        return ()
     stored = as_stored(poll, record) if record.gone_at else None
     return (*_skipping_hooks(poll, stored), only_closing(poll, record)) if stored else ()
 

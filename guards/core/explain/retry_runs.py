@@ -14,7 +14,7 @@ from guards.core.gate.conditions.hooks import hooks_in, successor_of
 from guards.core.gate.conditions.records import pool_of, retried_records
 from guards.core.gate.machines.accounting import members
 from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.order import living
+from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.versions import never_created, waits_for_control_plane
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll
@@ -24,7 +24,7 @@ from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.preconditions import PER_MACHINE_RULES
 from guards.shared.remedies import Remedy, Risk, Step, new_run
-from guards.shared.storage import parse_storage
+from guards.shared.storage import Disks, parse_storage
 
 
 def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
@@ -47,7 +47,7 @@ def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, a
     if waits_for_control_plane(poll.snapshot, pool):
         commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
     steps = [Step(f"{' and '.join(commits)}, and wait until that is applied")] if commits else []
-    steps += _marks(poll, pool, successor)
+    steps += _marks(poll, record, pool, successor)
     if takes_down:
         wait = format_duration(poll.parameters.repair_after)
         text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
@@ -106,18 +106,27 @@ def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     return True
 
 
-def _marks(poll: Poll, pool: Pool, successor: Machine) -> list[Step]:
+def _marks(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
     """Return the steps after which the successor's owner picks no other machine."""
     machines = living(poll.snapshot.machines_in(pool))
+    is_next = successor.outdated and by_priority(poll.snapshot, pool, machines)[0] is successor
+    if pool.scope is Scope.CONTROL_PLANE and is_next:
+        return []
     peers = [m for m in machines if m is not successor and m.machine_set == successor.machine_set]
+    text = f"make {successor.name} go first"
+    if record.in_place:  # the annotation survives the update, and the provider would then keep picking this machine
+        text += ", and remove the annotation once its update has begun"
     marks = [commands.mark(poll, successor.name)] if peers and not successor.goes_first else []
     marks += [commands.unmark(poll, peer.name) for peer in peers if peer.goes_first]
-    return [Step(f"make {successor.name} go first", command) for command in marks]
+    return [Step(text, command) for command in marks]
 
 
 def _storage_proves_the_copies(poll: Poll, record: Replacement) -> bool:
-    """Return whether the rule `last-copy` guards all data that the deferred hooks and checks are about."""
-    entries = [entry.name for entry in parse_storage(poll.parameters.storage)]
+    """Return whether the rule `last-copy` guards all data that the deferred hooks and checks are about.
+
+    An entry whose disks are kept expects them back, and so asks for no other copy.
+    """
+    entries = [entry.name for entry in parse_storage(poll.parameters.storage) if entry.disks is Disks.WIPED]
     if not entries or any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
         return False
     hooks = hooks_in(poll, record.pool, Phase.AFTER_MACHINE)

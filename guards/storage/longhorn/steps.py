@@ -30,7 +30,8 @@ def prepare(call: Call, record: Record) -> list[Action]:
 
 
 def discard(call: Call, record: Record) -> list[Action]:
-    old, successor, namespace = parse_record(record), call.values["successor_node"], call.entry.namespace
+    old, namespace = parse_record(record), call.entry.namespace
+    successor = "" if call.retried else call.values["successor_node"]
     changes = next_changes(read_state(call.reader, namespace), old, successor)
     if any(isinstance(each, Delete) and isinstance(each.target, Replica) for each in changes):
         # A dead Node looks Ready for most of a minute, and for ever without a node lifecycle controller.

@@ -404,3 +404,12 @@ def test_disks_of_a_retried_successor_stay_while_its_node_still_runs():
     with pytest.raises(Refused, match="Node bad still runs"):
         world.after(successor="w-5", **{OTHERS: others})
     assert "c" not in world.discarded
+
+
+def test_capacity_of_a_retried_successor_is_not_awaited():
+    world = World(room=replace(FULL, found=0)).before()
+    first, world.disks, world.nodes = json.dumps([world.prepared]), ["c"], {"bad": node("bad")}
+    receipt = world.run(Phase.BEFORE_MACHINE, machine="w-4", node="bad", **{OTHERS: first})
+    world.nodes = {"host": node("new")}
+    world.after(machine="w-4", node="bad", successor="w-5", prepared=receipt)
+    assert sorted(world.discarded) == ["c"]

@@ -11,7 +11,7 @@ from tests.rollouts.replicated.advice import commands_in, remedies_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
 from tests.rollouts.retry.stalled import GUARDS, correct, retries, reverted, stalled
 from tests.support.hooks.argo import AFTER, BEFORE
-from tests.support.storage.cloudnativepg import KEPT, World, serve
+from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 
 pytestmark = pytest.mark.thorough
 
@@ -107,17 +107,17 @@ def test_retry_can_lose_data(pool, guard):
 @pytest.mark.parametrize(
     ("waive", "own", "loses"),
     [("", "", False), ("last-copy/db/pg-1", "", True), ("last-copy", "", True), ("local-volume/db/x", "", True),
-     ("disruption-budget/db/pg", "", False), ("", "hook", True), ("", "check", True)],
+     ("disruption-budget/db/pg", "", False), ("", "hook", True), ("", "check", True), ("", "kept", True)],
 )  # fmt: skip
 def test_retry_loses_no_data_if_an_unwaived_storage_entry_proves_the_other_copies(monkeypatch, waive, own, loses):
     serve(World(["a-1", "a-2", "a-3"]), monkeypatch)
     world = Outage({"a": 2}, copies=2, hooks=True)
     cluster, (passes,) = world.cluster, world.cluster.checks.values()
-    cluster.hooks = {"": {BEFORE: [KEPT.name], AFTER: [*["purge"] * (own == "hook"), KEPT.name]}}
+    cluster.hooks = {"": {BEFORE: [WIPED.name], AFTER: [*["purge"] * (own == "hook"), WIPED.name]}}
     if own != "check":
         cluster.checks.clear()
-    cluster.check(passes, f"{KEPT.name}/instances")
-    world.install(storage=encode_storage([KEPT]), **{"waive": waive} if waive else {})
+    cluster.check(passes, f"{WIPED.name}/instances")
+    world.install(storage=encode_storage([KEPT if own == "kept" else WIPED]), **{"waive": waive} if waive else {})
     world.git.commit("a", bad=("a", NO_STORAGE))
     world.run().refused("hook")
     world.git.revert("a")
@@ -149,7 +149,7 @@ def test_machine_that_an_ordinary_run_saw_miss_a_wipe_stays(options, checked, fl
     world = second_failure(**options)
     if checked:
         world.cluster.check(skip_for_repair=True)
-    world.run("--acknowledge", flags).refused("repair")
+    world.run("--acknowledge", flags).refused("retry" if "--machine" in flags else "repair")
     assert "a-2" not in world.permitted
 
 
@@ -174,3 +174,15 @@ def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw,
     texts = [each.text for each in world.remedies() if not each.discards] + remedies_in(run.sentence)
     assert [text for text in texts if re.search(r"\ba-4\b", text)] == []
     assert any("a-2" in text for text in texts) == second
+
+
+@pytest.mark.parametrize("pool", ["a", "cp"])
+def test_explain_offers_the_retry_once_a_hook_has_failed(pool):
+    assert len(retries(stalled(pool, hooks=True))) == 1
+
+
+def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor():
+    world = Outage({"a": 3}, copies=2)
+    world.git.commit("a", bad=("a", "no-node"))
+    world.run(seconds=240)
+    assert [each.text for each in world.remedies() if "a-4" in each.text] == []

@@ -214,7 +214,7 @@ def test_second_bad_successor_needs_its_own_name_and_keeps_all_pending_hooks():
     world.run("--machine cp-4").refused("hook")
     world.git.revert("cp")
     world.git.revert("cp")
-    world.run("--machine cp-4").refused("hook")
+    world.run("--machine cp-4").refused("retry")
     assert world.permitted == ["cp-1", "cp-4"]
     world.run("--machine cp-5").succeeded()
     assert world.removed == ["cp-1", "cp-4", "cp-5"]
@@ -228,3 +228,12 @@ def test_machine_that_was_updated_in_place_is_updated_again_only_by_name(guard):
     assert world.permitted == ["cp-1"]
     world.run("--machine cp-1").succeeded()
     assert [(each.machines, each.in_place) for each in world.history.departures] == [(("cp-1",), True)] * 2
+
+
+def test_successor_that_was_taken_down_still_waits_for_a_window():
+    world = stalled()
+    correct(world, "a")
+    world.install(windows=CLOSED_WINDOW)
+    world.fail("a-3")
+    run = world.run("--machine a-3", seconds=900)
+    assert (world.removed, "[window]" in run.log) == (["a-1"], True)

@@ -12,6 +12,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import few
+from guards.shared.stages import Stage
 
 
 def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Removal]) -> Iterator[Finding]:
@@ -26,6 +27,9 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
         return
     for reason in what_else_is_missing(poll, removal.machines[0]):
         yield Finding("retry", f"a retry needs every other machine, and {reason}")
+    for each in poll.memory.rounds:
+        if each.stage is Stage.FINISH and not each.finished:  # its success would count for the next successor
+            yield Finding("retry", f"the afterMachine hooks of {each.machine} are still running")
     for earlier in allowed:
         yield Finding("retry", f"{earlier} goes first")
     if sum(unavailable(poll, each, [removal.permit]) for each in poll.snapshot.pools) > 1:

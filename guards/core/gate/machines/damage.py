@@ -5,12 +5,13 @@ from dataclasses import replace
 from guards.core.gate.machines.accounting import in_excess
 from guards.core.gate.machines.emptiness import never_booted, never_served
 from guards.core.gate.machines.order import by_priority, living
-from guards.core.gate.machines.recovery import may_be_forgotten
+from guards.core.gate.machines.recovery import has_recovered, may_be_forgotten
 from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.machines.roster import is_back, is_departing
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, is_hidden, is_ready, others
+from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.storage import Disks, parse_storage
@@ -71,7 +72,18 @@ def _last_copies(poll: Poll) -> frozenset[str]:
     for machine in down:
         if machine.deleting_since is None and (len(down) > 1 or _missed_a_wipe(poll, machine)):
             found.add(machine.name)
+    for record in tracked(poll).replacements:
+        found.update(machine.name for machine in poll.snapshot.machines if _came_back_unseen(poll, machine, record))
     return frozenset(found)
+
+
+def _came_back_unseen(poll: Poll, machine: Machine, record: Replacement) -> bool:
+    """Return whether the machine's Node was down during this replacement, and returned just before the run began."""
+    since, wiped_at = machine.node_ready_since, record.departed_at
+    if since is None or wiped_at is None or not is_available(machine) or machine.name == record.successor:
+        return False
+    began = poll.memory.started_at + poll.snapshot.server_ahead
+    return machine.created_at < wiped_at < since < began and not has_recovered(poll, machine)
 
 
 def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:

@@ -19,7 +19,7 @@ from guards.core.rollout.rules.repair import needs_an_operator
 from guards.core.verdict import Finding
 from guards.core.wording import few
 from guards.parameters import BudgetScope, Scope
-from guards.shared.remedies import new_run
+from guards.shared.remedies import inspection, new_run
 
 
 def has_repairs(poll: Poll) -> bool:
@@ -64,6 +64,16 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     if any(blocked_replicas(poll, pool) for pool in poll.pools):
         return next(needs_control_plane_run(poll), None)
     return next(_repairs_of_another_run(poll, first), None)
+
+
+def wrong_names(poll: Poll) -> Iterator[Finding]:
+    """Refuse a retry of a machine that cannot be retried. The run would go on to wipe the healthy machines instead."""
+    retried = {record.successor for record in retried_records(poll)}
+    wrong = [name for name in poll.parameters.repair_machines if name not in retried]
+    if wrong and not poll.parameters.repair:
+        text = f"{few(wrong)} cannot be retried: only the outdated successor of an open replacement can"
+        check = inspection("check the name, and that the commit has been applied", commands.cli(poll, "status"))
+        yield Finding("retry", text, remedies=(check, commands.see_explain(poll)))
 
 
 def _impossible_retry(poll: Poll) -> Finding | None:

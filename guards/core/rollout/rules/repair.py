@@ -10,7 +10,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
-from guards.core.gate.conditions.records import closing_waits_of, open_replacements, retried_records
+from guards.core.gate.conditions.records import closing_waits_of, open_replacements
 from guards.core.gate.machines.accounting import counted, unpermitted
 from guards.core.gate.machines.damage import damage, down_with_data, in_flight
 from guards.core.gate.machines.health import is_down
@@ -113,15 +113,9 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
 
 def unused_names(poll: Poll) -> Iterator[Finding]:
     """Yield the names that the run has no use for. They do not refuse it, so that it can be repeated."""
-    if poll.parameters.repair:
-        used, what = (
-            {m.name for m in poll.snapshot.machines if m.uid in damage(poll)},
-            "an unavailable Machine of this Cluster",
-        )
-    else:
-        used, what = {each.successor for each in retried_records(poll)}, "the outdated successor of an open replacement"
-    if unused := [name for name in poll.parameters.repair_machines if name not in used]:
-        yield Finding("", f"named, but not {what}: {few(unused)}")
+    down = {m.name for m in poll.snapshot.machines if m.uid in damage(poll)}
+    if unused := [name for name in poll.parameters.repair_machines if name not in down]:
+        yield Finding("", f"named, but not an unavailable Machine of this Cluster: {few(unused)}")
 
 
 def what_comes_next(poll: Poll) -> Finding:

@@ -31,7 +31,7 @@ def _of_remedies(offer: Offer, history: History, replacements: list[Replacement]
     useless = [name for name, each in state.machines.items() if name in successors and not each.stores]
     for remedy in offer.remedies:
         for machine in state.machines.values():
-            if _is_starting(machine, offer, history) and names(remedy.text, machine.name) and not remedy.discards:
+            if _is_starting(machine, offer, history) and names(remedy.text, machine.name):
                 yield Finding(offer.at, "blames-starting", f"`{remedy.text}`, but {machine.name} is starting")
             if useless and machine.name in remedy.removes and not _is_at_fault(machine):
                 yield Finding(offer.at, "blames-healthy", f"`{remedy.text}`, but it is {useless[0]} that does not work")
