@@ -87,7 +87,8 @@ def test_failing_check_is_deferred_after_a_correction(new_lab: NewLab, pool: str
     successor = lab.machines(pool)[-1]
 
     lab.commit(2, pool)
-    wait_for("the end of the first run", lambda: run.phase in ENDED, 120, 2)
+    if pool == WEB:  # a run follows a new spec of the control plane, so that remedy stops it
+        wait_for("the end of the first run", lambda: run.phase in ENDED, 120, 2)
     steps = offered_retry(lab, successor)
     if pool == WEB:
         assert f"revert MachineDeployment {WEB} to the template of MachineSet" in steps[0]["text"]
