@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
-from guards.core.explain.other_runs import is_starting
+from guards.core.explain.other_runs import may_come_up
 from guards.core.explain.overdue import undo_hooks
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.conditions.checks import is_failing
@@ -82,7 +82,7 @@ def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
     failed = any(each.rule == "last-run" for each in problems)
     moving = [m for m in _in_transition(now.poll) if not problems or failed or phase(m) is Phase.NOT_READY]
-    moving = [m for m in moving if not (problems and is_starting(now.poll, m))][:3]
+    moving = [m for m in moving if not (problems and may_come_up(now.poll, m))][:3]
     if now.live and not (moving or problems) and (wait := next(_waits(now), None)):
         if steps := undo_hooks(now.poll, wait):
             yield from steps

@@ -6,13 +6,13 @@ from dataclasses import replace
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_of
 from guards.core.gate.conditions.records import is_guarded, open_replacements
-from guards.core.gate.machines.accounting import unavailable
+from guards.core.gate.machines.accounting import gate_of, unavailable
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import is_empty
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, age, allowed, is_available, is_hidden, may_be_starting
+from guards.core.poll import Poll, age, allowed, is_available, is_hidden, is_ready, may_be_starting
 from guards.core.replacements import Replacement
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.remedies import Remedy, Risk, new_run
@@ -47,6 +47,21 @@ def is_starting(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is new and may still come up by itself, so that it needs no remedy."""
     stalled = age(machine.created_at, poll) >= poll.parameters.stuck_after
     return may_be_starting(machine, poll) and not stalled and (is_empty(poll, machine) or not machine.node)
+
+
+def may_come_up(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine is starting, or is a new one that no run has seen Ready.
+
+    The gate assumes that a Node was Ready while no pod polled. That is no reason to advise giving the machine up.
+    """
+    if is_starting(poll, machine):
+        return True
+    if is_ready(machine) or not may_be_starting(machine, poll):
+        return False
+    if age(machine.created_at, poll) >= poll.parameters.stuck_after:
+        return False
+    stored = gate_of(poll.snapshot).records.replacements
+    return not any(each.successor == machine.name and each.was_ready for each in stored)
 
 
 def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:

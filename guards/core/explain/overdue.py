@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.explain.other_runs import frees_the_next_machine, is_starting
+from guards.core.explain.other_runs import frees_the_next_machine, may_come_up
 from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
@@ -83,7 +83,7 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
     while the old Machine exists, because that uses the budget with or without a record.
     """
     successor = successor_of(poll, record)
-    if successor and is_starting(poll, successor):
+    if successor and may_come_up(poll, successor):
         return ()
     stored = as_stored(poll, record) if record.gone_at else None
     return (*_skipping_hooks(poll, stored), only_closing(poll, record)) if stored else ()

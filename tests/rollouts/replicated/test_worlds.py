@@ -109,6 +109,12 @@ def test_operator_gets_out_of_an_outage_that_few_seeds_reach(seed: int) -> None:
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("seed", [pytest.param(39, id="closing its record"), pytest.param(134, id="inspecting it")])
+def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int) -> None:
+    assert_no_violation(draw(seed))
+
+
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", seeds(1, 5, 40))
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
