@@ -21,12 +21,17 @@ from workflows.site.manual import config_reference
 from workflows.terminal.manual import cli_reference
 from workflows.verify import findings
 
+
+def _texts(table: Mapping[str, rules.Rule]) -> dict[str, str]:
+    return {name: rule.text for name, rule in table.items()}
+
+
 KINDS: dict[str, Mapping[str, str]] = {
-    "Budget rules": {rule: f"{seen}. Effect: {effect}" for rule, (seen, effect) in rules.GUARDS.items()},
-    "Preflight rules": rules.REFUSALS,
-    "Informational messages": rules.REMARKS,
-    "Blocked remediation": rules.OBJECTIONS,
-    "etcd checks": rules.QUORUM,
+    "Budget rules": _texts(rules.GUARDS),
+    "Preflight rules": _texts(rules.REFUSALS),
+    "Informational messages": _texts(rules.REMARKS),
+    "Blocked remediation": _texts(rules.OBJECTIONS),
+    "etcd checks": _texts(rules.QUORUM),
 }
 """Maps each section heading of docs/rules.md to the IDs and definitions of the rules in that section."""
 
@@ -38,8 +43,8 @@ def rule_reference(page: str) -> str:
     """Return the text of docs/rules.md with its index, tables and rule definitions regenerated from the code."""
     index = {kind: " · ".join(f"[{rule}](#{rule.lower()})" for rule in sorted(of)) for kind, of in KINDS.items()}
     page = _with_rows(page, "| Category | Entries |\n|---|---|\n", index, "{}")
-    page = _with_rows(page, "| Rule | Meaning |\n|---|---|\n", rules.GATE)
-    page = _with_rows(page, "| Rule | Fails if |\n|---|---|\n", rules.PRECONDITIONS)
+    page = _with_rows(page, "| Rule | Meaning |\n|---|---|\n", _texts(rules.GATE))
+    page = _with_rows(page, "| Rule | Fails if |\n|---|---|\n", _texts(rules.PRECONDITIONS))
     page = _with_rows(page, "| Rule | Requirement |\n|---|---|\n", findings.RULES)
     quotes = {f"[{rule}]": f"{text[0].upper()}{text[1:]}." for of in KINDS.values() for rule, text in of.items()}
     return _with_quotes(page, quotes)

@@ -1,4 +1,5 @@
-# Static checks and the fast tests; .ci/run runs the cluster tests. Linted with actionlint and zizmor, but never run.
+# Static checks, the fast tests and the simulated rollouts; .ci/run runs the cluster tests.
+# Linted with actionlint and zizmor, but never run.
 name: test
 on:
   push: {branches: [main]}
@@ -19,3 +20,14 @@ jobs:
       - run: scripts/test
         env: {CI: "false"} # with true, tests fail instead of skipping when the test cluster's programs are missing
       - run: scripts/test tests/compat
+  rollouts:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with: {python-version: "3.11"}
+      - run: scripts/test --thorough tests/rollouts
+        env: {CI: "false"}

@@ -309,8 +309,18 @@ class Pool:
     changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown. For messages only."""
 
-    def __str__(self) -> str:
+    @property
+    def reference(self) -> str:
+        """Return "KIND NAME", by which `paused` and the stored waits refer to this pool. The format is stored data."""
         return f"{self.kind} {self.name}"
+
+    @property
+    def is_paused(self) -> bool:
+        """Return whether the pool itself is paused, not only one of its MachineSets."""
+        return self.reference in self.paused
+
+    def __str__(self) -> str:
+        return self.reference
 
 
 @dataclass(frozen=True, slots=True)

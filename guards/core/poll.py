@@ -84,7 +84,7 @@ class Poll(Facts):
         the run.
         """
         busy = [pool for pool in self.pools if _is_busy(self.snapshot, pool)]
-        stuck = [pool for pool in self.pools if is_paused(pool) or pool.wrong_strategy]
+        stuck = [pool for pool in self.pools if pool.is_paused or pool.wrong_strategy]
         others_go_on = any(pool not in stuck for pool in busy)
         workers = (pool for pool in stuck if pool.scope is Scope.WORKERS)
         return tuple(pool for pool in workers if others_go_on or pool not in busy)
@@ -117,11 +117,6 @@ class Poll(Facts):
         return poll
 
 
-def is_paused(pool: Pool) -> bool:
-    """Return whether the pool itself is paused, not only one of its MachineSets."""
-    return str(pool) in pool.paused
-
-
 def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
     machines = snapshot.machines_in(pool)
     return len(machines) != pool.replicas or any(
@@ -129,7 +124,7 @@ def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
     )
 
 
-def allowed(poll: Poll, *scopes: Scope) -> int:
+def budget_of(poll: Poll, *scopes: Scope) -> int:
     """Return how many machines may be down at once in `scopes`: the control plane, the workers or both.
 
     This is the parameter `maxConcurrentUnavailable`. Values above 1 are meant for workers: if `scopes` is only the

@@ -37,7 +37,7 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
         for key, name, namespace in _metal3_references(named, spec):
             if namespace not in ("", context.namespace):
                 message = f"{key} of {named} is in another namespace"
-                yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, message)
+                yield Outcome("missing-secret", Status.SKIPPED, pool.reference, name, message)
             elif key == "dataTemplate":
                 templates.append(Reference(named.group, "Metal3DataTemplate", name))
             else:
@@ -53,7 +53,7 @@ def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome
     except NotServed as error:
         message = f"the kind of {named} is not served ({error})"
         fix = safe(f"install the provider of {named.kind}, or correct the reference in git")
-        return Outcome("missing-template", Status.FAILED, str(pool), named.name, message, remedies=(fix,))
+        return Outcome("missing-template", Status.FAILED, pool.reference, named.name, message, remedies=(fix,))
     except Unauthenticated:
         raise
     except Forbidden:
@@ -74,14 +74,14 @@ def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outc
     fix = "check `infrastructure` in rollout.yaml, export and sync" if known else "grant that to check it"
     message = f"{named}: listing {pluralized(named.kind)} in namespace {context.namespace} is forbidden"
     status = Status.UNKNOWN if known else Status.SKIPPED
-    return Outcome("missing-template", status, str(pool), named.name, message, remedies=(safe(fix),))
+    return Outcome("missing-template", status, pool.reference, named.name, message, remedies=(safe(fix),))
 
 
 def _missing_template(context: Context, pool: Pool, named: Reference, *, deleting: bool) -> Outcome:
     state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
     message = f"{named} {state}, so no replacement can be created"
     return Outcome(
-        "missing-template", Status.FAILED, str(pool), named.name, printable(message, 600), remedies=_create(named)
+        "missing-template", Status.FAILED, pool.reference, named.name, printable(message, 600), remedies=_create(named)
     )
 
 
@@ -120,9 +120,9 @@ def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outco
         problem = "does not exist"
     else:
         if keys is None:
-            yield Outcome("missing-secret", Status.SKIPPED, str(pool), name, f"{where} may not be read")
+            yield Outcome("missing-secret", Status.SKIPPED, pool.reference, name, f"{where} may not be read")
             return
         problem = f"has no key {printable(key, 253)}" if key and key not in keys else ""
     if problem:
         message = f"{where} {problem}, so a replacement cannot start"
-        yield Outcome("missing-secret", Status.FAILED, str(pool), name, message, remedies=_create(where))
+        yield Outcome("missing-secret", Status.FAILED, pool.reference, name, message, remedies=_create(where))

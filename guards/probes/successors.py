@@ -49,9 +49,9 @@ def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterato
         Outcome(
             rule.precondition,
             _STATUS.get(each.level, Status.SKIPPED),
-            str(pool),
+            pool.reference,
             each.waiver,
-            printable(each.text if str(each.of) == str(pool) else f"{each.of}: {each.text}", 900),
+            printable(each.text if str(each.of) == pool.reference else f"{each.of}: {each.text}", 900),
             is_warning=each.level is Level.WARNING,
         )
         for rule, each in judge(successor, rules)

@@ -30,5 +30,5 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
             named = machine_template(context.object_of(pool)).bootstrap
             text = f"{named.kind} {named.name}: it does not exist"
             fix = safe(f"create {named.kind} {named.name}, or correct the reference in git")
-            yield Outcome("talos-config", Status.UNKNOWN, str(pool), named.name, text, remedies=(fix,))
+            yield Outcome("talos-config", Status.UNKNOWN, pool.reference, named.name, text, remedies=(fix,))
         yield from outcomes(pool, successor, OF_THE_CONFIGURATION)

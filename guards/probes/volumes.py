@@ -40,7 +40,7 @@ def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
     yield from _outcomes(context, pool, "last-copy", last)
     for name, text in () if isinstance(found, str) else (each for system in found for each in system.unchecked):
         fix = safe("to have it checked, connect the cluster again", _connect(context))
-        yield Outcome("storage-setup", Status.SKIPPED, str(pool), name, text, remedies=(fix,))
+        yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, remedies=(fix,))
 
 
 def systems(context: Context) -> list[Copies] | str:
@@ -94,14 +94,14 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
     if isinstance(found, str):
         text = f"the volumes cannot be read: {printable(found, 400)}"
         fix = safe("if access is missing, connect the cluster", _connect(context))
-        yield Outcome(rule, Status.UNKNOWN, str(pool), pool.name, text, remedies=(fix,))
+        yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=(fix,))
         return
     for machine in living(context.snapshot.machines_in(pool)):
         for each in (each for each in found if each.node == machine.node):
             if each.only_blocks_drain and not drains_without_limit(context, machine):
                 continue
             yield Outcome(
-                each.rule, Status.FAILED, str(pool), each.name, each.text, machine.name, remedies=each.remedies
+                each.rule, Status.FAILED, pool.reference, each.name, each.text, machine.name, remedies=each.remedies
             )
 
 

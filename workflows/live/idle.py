@@ -19,8 +19,8 @@ from guards.core.verdict import Decision, Finding
 from guards.core.wording import few
 from guards.exits import Exit
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection, rerun, safe
+from guards.shared.rules import traits
 from guards.shared.text import printable
-from workflows.live.advice import HEADLINES
 from workflows.live.gate import Admission, admission, is_gated
 from workflows.live.insight import Insight, Level, notice, ours, whole
 from workflows.live.last_failure import Failure, last_failure
@@ -97,7 +97,7 @@ def failed_run(now: Situation) -> Iterator[Insight]:
 def _gist(poll: Poll, failure: Failure) -> str:
     if "hook" in failure.rules:
         return ": a hook did not succeed"
-    if known := next(filter(None, map(HEADLINES.get, failure.rules)), None):
+    if known := next((traits(each).headline for each in failure.rules if traits(each).headline), None):
         return f": {known[0].lower()}{known[1:]}"
     return _unavailable(poll) or (", and the rollout is unfinished" if has_work_left(poll) else "")
 
@@ -154,7 +154,7 @@ def _refusal(now: Situation, finding: Finding) -> Insight:
     if finding.rule == "paused":
         return notice(Level.WARNING, finding, impact="No machine is replaced.", avoid=avoid)
     if finding.rule != "budget-left":
-        headline = HEADLINES.get(finding.rule, f"A run cannot start: {whole(finding)}")
+        headline = traits(finding.rule).headline or f"A run cannot start: {whole(finding)}"
         return notice(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
     return notice(
         Level.WARNING,

@@ -36,9 +36,9 @@ def with_known_waits(poll: Poll, ledger: LeaseState, run: Run | None) -> Poll:
         for removal in removals(poll, pool):
             if live and live.suspended_in_argo:
                 found.append(
-                    Wait("suspended", "the Workflow is suspended in Argo", pool=str(pool), before=str(removal))
+                    Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
                 )
-            seen = any((each.pool, each.before) == (str(pool), str(removal)) for each in stored if _delays(each))
+            seen = any((each.pool, each.before) == (pool.reference, removal.key) for each in stored if _delays(each))
             if not seen and removal.permit.uid not in permitted:
                 found += predicted(poll, pool, removal)
     asks = live is not None and live.suspension is not None and live.suspension.needs_approval

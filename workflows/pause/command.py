@@ -111,7 +111,7 @@ def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> I
     for one in (one for one in pauses if not one.by):
         yield f"{one} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
         yield f"  {annotate} {one.kind.name.lower()} {one.name} {PAUSED_ANNOTATION}-"
-    if str(pool) in pool.paused and str(pool) not in map(str, pauses):
+    if pool.is_paused and pool.reference not in map(str, pauses):
         yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
 
 

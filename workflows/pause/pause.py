@@ -84,7 +84,7 @@ def pull(
         pause(pool_kind(pool.kind, pool.provider), pool.name)
     for pool in (each for each in pools if each.scope is Scope.WORKERS):
         try:
-            for name in _sets_until_settled(cluster, snapshot, pool, sleep, wait=str(pool) not in failures):
+            for name in _sets_until_settled(cluster, snapshot, pool, sleep, wait=pool.reference not in failures):
                 pause(MACHINE_SET, name)
         except (KubeError, _Unconfirmed) as error:
             failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"

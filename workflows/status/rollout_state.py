@@ -20,6 +20,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import few
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.rules import traits
 from guards.shared.text import clauses, printable
 from workflows.live.document import estimate
 from workflows.live.gate import exempt_deployments
@@ -31,15 +32,6 @@ from workflows.live.situation import Situation
 
 MOST_CAUSES = 5
 """The number of distinct machine states that are listed, and of clauses of each."""
-_AWAITED = {
-    "soak": "a soak time to end",
-    "check": "a health check",
-    "approval": "your approval",
-    "window": "a maintenance window",
-    "hook": "a hook",
-    "downtime": "confirmation that a machine stays down",
-    "recovery": "confirmation that a machine stays Ready",
-}
 
 
 def activity(now: Situation, notices: Sequence[Insight]) -> str:
@@ -55,7 +47,7 @@ def activity(now: Situation, notices: Sequence[Insight]) -> str:
         watched = max(moving, key=lambda machine: bool(run) and machine.scope == now.ledger.progress_step)
         return f"The rollout is in progress: {watched.name} is {phase(watched)}"
     if wait := next(_waits(now), None):
-        return f"The rollout is waiting for {_AWAITED.get(wait.rule, 'its preconditions')}"
+        return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
     if any(each.rule == "back-off" for each in notices):
         return "The rollout is waiting for a controller to retry"
     if _unfinished_scopes(now.poll):

@@ -12,20 +12,20 @@ from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import is_empty
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, age, allowed, is_available, is_hidden, is_ready, may_be_starting
+from guards.core.poll import Poll, age, budget_of, is_available, is_hidden, is_ready, may_be_starting
 from guards.core.replacements import Replacement
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.remedies import Remedy, Risk, new_run
-
-PASSING = frozenset({"budget", "hold", "paused"})
-"""The holds that say nothing about a later run: the grace of a revoked permit, and those with a remedy of their own."""
+from guards.shared.rules import traits
 
 
 def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
     """Return whether so many machines of these scopes, by default of any, are down that an ordinary run is refused."""
     shared = poll.parameters.budget_scope is BudgetScope.CLUSTER and not scopes
     groups = [(scope,) for scope in scopes or SCOPES] + ([SCOPES] if shared else [])
-    return any(sum(_down_in(poll, p) for p in poll.snapshot.pools if p.scope in g) > allowed(poll, *g) for g in groups)
+    return any(
+        sum(_down_in(poll, p) for p in poll.snapshot.pools if p.scope in g) > budget_of(poll, *g) for g in groups
+    )
 
 
 def _down_in(poll: Poll, pool: Pool) -> int:
@@ -69,8 +69,11 @@ def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
     aimed = (each for each in removals if machines.intersection(m.name for m in each.machines))
     up = {m.name for m in poll.snapshot.machines if is_available(m)}
     closing = all(each.available_at or each.successor in up for each in open_replacements(poll))
-    passing = PASSING | {"replacement"} if closing else PASSING
-    return any(passing.issuperset(hold.rule for hold in all_holds(poll, pool, each)) for each in aimed)
+    for removal in aimed:
+        lasting = [hold for hold in all_holds(poll, pool, removal) if not traits(hold.rule).is_transient]
+        if all(closing and hold.rule == "replacement" for hold in lasting):
+            return True
+    return False
 
 
 def frees_the_next_machine(poll: Poll, record: Replacement) -> bool:

@@ -7,7 +7,7 @@ from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.hooks import is_due, round_of, subject_of, successor_of
-from guards.core.gate.conditions.records import open_replacements, pool_of
+from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import down_with_data, recorded_last_copies
 from guards.core.gate.machines.health import is_down
@@ -17,20 +17,13 @@ from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.wording import names
 from guards.shared.remedies import Purpose, Remedy, Risk, Step, by_loss, safe
-
-_REPAIRS = {
-    "check": "repair what the check reports, and the run continues",
-    "hook": "find out why the hook does not finish, or why it has to repeat",
-    "recovery": (
-        "if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of each "
-        "required condition, pauses, and Cluster API's connection to the workload cluster"
-    ),
-}
+from guards.shared.rules import traits
 
 
 def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to remove the cause of the wait, followed by how to skip it."""
-    repair = [safe(_REPAIRS[wait.rule])] if wait.rule in _REPAIRS else []
+    advice = traits(wait.rule).advice
+    repair = [safe(advice)] if advice else []
     own = [each for each in wait.remedies if each.purpose is not Purpose.EXPLAIN]
     retries = retry_runs(poll, _holding_records(poll, wait), active=True)
     skips = own if own and (retries or len(own) == len(wait.remedies)) else [*own, *_skipping(poll, wait)]
@@ -56,11 +49,11 @@ def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
     started = [each for each in open_replacements(poll) if each.departed_at]
     for record in started:
-        if not wait.before and str(pool_of(poll, record) or record.pool) == wait.pool:
+        if not wait.before and pool_reference(poll, record) == wait.pool:
             yield from closing(poll, record)
         elif wait.rule == "hook" and is_due(poll, record):
             yield from _skipping_hooks(poll, record)
-    removals = (each for turn in plan(poll) for each in turn.removals if str(each) == wait.before)
+    removals = (each for turn in plan(poll) for each in turn.removals if each.key == wait.before)
     machine = next((machine for removal in removals for machine in removal.machines), None)
     # If a successor does not work, the next machine is the one that has the last copy.
     suspects = {each.successor for each in _holding_records(poll, wait) if each.was_ready}

@@ -118,7 +118,7 @@ def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obsta
         for machine in (*ready[:1], *(machine for machine in stopped if machine.ready is not Ready.TRUE)):
             text = f"PodDisruptionBudget {each.budget} {each.cause}, so Node {machine.node} cannot be drained"
             yield Outcome(
-                "disruption-budget", each.status, str(pool), each.budget, text, machine.name, remedies=(each.fix,)
+                "disruption-budget", each.status, pool.reference, each.budget, text, machine.name, remedies=(each.fix,)
             )
 
 

@@ -7,11 +7,11 @@ from typing import get_args
 from guards import core
 from guards.core.rollout.decide import SUSTAINED
 from guards.core.rollout.tracking.debounce import Sustained
-from guards.shared.rules import RULES, RuleId
+from guards.shared.rules import RULES, Rule, RuleId, traits
 
 
 def test_every_rule_id_is_documented() -> None:
-    assert set(get_args(RuleId)) == RULES
+    assert set(get_args(RuleId)) == RULES.keys()
 
 
 def test_every_rule_that_needs_several_polls_to_fire_is_registered_in_the_rule_list() -> None:
@@ -19,3 +19,12 @@ def test_every_rule_that_needs_several_polls_to_fire_is_registered_in_the_rule_l
     modules = [import_module(each.name) for each in pkgutil.walk_packages(core.__path__, "guards.core.")]
     defined = {each for module in modules for each in vars(module).values() if isinstance(each, Sustained)}
     assert sorted(each.name for each in defined) == sorted(each.name for each in SUSTAINED)
+
+
+def test_rule_that_only_a_later_release_knows_has_no_traits() -> None:
+    assert traits("hold").ends_run
+    assert traits("from-a-later-release") == Rule("")
+
+
+def test_rule_that_only_a_commit_can_satisfy_ends_the_run() -> None:
+    assert {rule.ends_run for rule in RULES.values() if rule.needs_commit} == {True}

@@ -6,7 +6,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.gate.conditions.windows import until_revocation
-from guards.core.gate.machines.accounting import counted, is_open, unavailable, unpermitted
+from guards.core.gate.machines.accounting import counted, is_open, unavailable
+from guards.core.gate.machines.attribution import unpermitted
 from guards.core.history import PermitChanged
 from guards.core.verdict import Verdict
 from guards.kube.errors import Unreachable

@@ -34,7 +34,7 @@ READ = (
 
 def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_none() -> None:
     assert {rule: rule in BY_RULE for rule in PROTECTING} == {rule: rule not in NOT_PLAYED for rule in PROTECTING}
-    assert set(BY_RULE) <= RULES
+    assert set(BY_RULE) <= RULES.keys()
 
 
 @pytest.mark.parametrize("rule", NOT_PLAYED)

@@ -75,7 +75,7 @@ def sections() -> dict[str, list[str]]:
 
 def test_every_rule_and_every_exit_code_is_explained_in_a_few_lines() -> None:
     found = sections()
-    assert found.keys() == {f"[{rule}]" for rule in RULES - GATE.keys() - PRECONDITIONS.keys()} | {
+    assert found.keys() == {f"[{rule}]" for rule in RULES.keys() - GATE.keys() - PRECONDITIONS.keys()} | {
         f"exit code {int(code)}" for code in Exit if code
     }
     assert [title for title, lines in found.items() if not 1 <= len(lines) <= LONGEST] == []

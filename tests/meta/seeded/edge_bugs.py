@@ -5,11 +5,10 @@ from tests.meta.seeded.bug import Bug
 CALLS, LISTS, POOLS = "guards/kube/api/calls.py", "guards/kube/api/lists.py", "guards/kube/api/sockets.py"
 ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kubeconfig.py"
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
-ACT, MAIN = "guards/runner/remediator.py", "guards/__main__.py"
+MAIN = "guards/__main__.py"
 EDGE = "tests/guards/kube/api/test_"
 CERTIFICATE = EDGE + "tls.py::test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate"
 ROTATED = EDGE + "client.py::test_a_rotated_token_is_sent_after_a_minute_and_at_once_after_a_401"
-LOST = "tests/guards/runner/remediation/test_lost_deletes.py::"
 VERIFY = "ssl.CERT_REQUIRED if endpoint.verify else ssl.CERT_NONE"
 
 BUGS = (
@@ -49,21 +48,8 @@ BUGS = (
         EDGE + "lists.py::test_endless_pagination_fails_at_page_limit"),
     Bug("e-half-a-list", LISTS, "    if version is not None and version != int(text):", "    if False:",
         EDGE + "lists.py::test_inconsistent_second_page_fails_whole_list"),
-    Bug("e-restored-is-a-bug", "guards/kube/errors.py", "exit = Exit.REFUSED\n\n\nclass Forbidden", "exit = Exit.BUG\n\n\nclass Forbidden",
-        "tests/guards/steps/test_steps.py::test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_restore"),
-    Bug("e-lost-delete-forgotten", "guards/runner/remediator.py", "        except (Unproven, KubeError):  # also",
-        "        except (Unproven, KubeError):\n            self._withdraw(act)\n            raise\n        except ZeroDivisionError:  # also",
-        "tests/guards/runner/remediation/test_lost_deletes.py::test_a_delete_that_never_arrived_is_not_sent_again"),
-    Bug("e-refused-delete-counted", "guards/runner/remediator.py", "        except (Refused, Conflict, Invalid):\n            return State.REFUSED\n",
-        "        except (Refused, Conflict, Invalid) as error:\n            self._withdraw(act)\n            raise Withheld(str(error)) from error\n",
-        "tests/guards/runner/remediation/test_lost_deletes.py::test_machine_delete_that_the_api_server_refused_is_not_sent_again"),
-    Bug("e-forbidden-is-withheld", ACT, "        except Forbidden:\n            raise  # a", "        except ZeroDivisionError:\n            raise  # a",
-        LOST + "test_forbidden_delete_ends_run_immediately"),
     Bug("e-signal-ignored", MAIN, "        _on_signal(_interrupt)\n", "        _on_signal(_too_late)\n",
         "tests/system/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
     Bug("e-goodbye-without-end", MAIN, "    at_the_latest.start()\n", "",
         "tests/guards/test_process.py::test_sigterm_ends_the_process_even_if_logging_is_blocked"),
-    Bug("e-act-without-intent", ACT,
-        "        if not self.session.store(with_act(self.session.ledger(poll), act)):",
-        "        if False:", "tests/system/signals/test_signals.py::test_signals_during_remediation_do_not_repeat_the_action"),
 )  # fmt: skip

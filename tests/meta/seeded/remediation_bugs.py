@@ -4,76 +4,13 @@ alone.
 
 from tests.meta.seeded.bug import Bug
 
-QUORUM, PROOF, LADDER = (
-    "guards/core/remediation/quorum.py",
-    "guards/core/remediation/objections.py",
-    "guards/core/remediation/ladder.py",
-)
-REMEDIATION, ACT, LEASE = (
-    "guards/core/remediation/advice.py",
-    "guards/runner/remediator.py",
-    "guards/kube/lease/lock.py",
-)
-PREFLIGHT, REFUSALS, MEMORY = (
-    "guards/core/rollout/preflight.py",
-    "guards/core/rollout/rules/requirements.py",
-    "guards/core/run_state.py",
-)
-TENURE, LEDGER, OUTCOME = "guards/runner/session.py", "guards/core/lease_state.py", "guards/kube/argo/workflow.py"
-Q, R = "tests/guards/core/remediation/test_quorum.py::", "tests/guards/runner/remediation/test_refusals.py::"
+REMEDIATION = "guards/core/remediation/advice.py"
+PREFLIGHT = "guards/core/rollout/preflight.py"
+REFUSALS = "guards/core/rollout/rules/requirements.py"
+OUTCOME = "guards/kube/argo/workflow.py"
 L, F = "tests/guards/runner/remediation/test_ladder.py::", "tests/guards/runner/remediation/test_fence.py::"
-DOUBT = Q + "test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status"
-ORACLE = Q + "test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines"
-ON_WORKER = R + "test_blocked_worker_remediation_names_rule_in_status_message"
-ON_CP = R + "test_etcd_or_peer_problem_blocks_control_plane_remediation"
 
 BUGS = (
-    Bug("q-two-voters", QUORUM, "voters < 2 or healthy < quorum(voters)", "voters < 2", ORACLE),
-    Bug(
-        "q-lone-rest",
-        "guards/core/remediation/quorum.py",
-        "if voters < 2 or healthy < quorum(voters):",
-        "if healthy < quorum(voters):",
-        "tests/guards/core/remediation/test_quorum.py::test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines",
-    ),
-    Bug(
-        "q-silent-is-fine",
-        QUORUM,
-        '        yield Finding("Q-silent"',
-        '        return\n        yield Finding("Q-silent"',
-        ORACLE,
-    ),
-    Bug("q-learner-is-fine", QUORUM, "if member.learner or not member.hostname:", "if False:", DOUBT),
-    Bug(
-        "q-any-leader",
-        "guards/core/remediation/quorum.py",
-        "if not view.leader or view.leader not in _ids(view.members):",
-        "if not view.leader:",
-        "tests/guards/core/remediation/test_quorum.py::test_leader_that_is_not_a_member_forbids_remediation",
-    ),
-    Bug(
-        "q-split-brain",
-        "guards/core/remediation/quorum.py",
-        "if len({view.leader for view in views}) > 1:",
-        "if False:",
-        "tests/guards/core/remediation/test_quorum.py::test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status",
-    ),
-    Bug("q-alarms-ignored", QUORUM, "for what in (*view.alarms, *view.errors):", "for what in view.errors:", DOUBT),
-    Bug("q-errors-ignored", QUORUM, "for what in (*view.alarms, *view.errors):", "for what in view.alarms:", DOUBT),
-    Bug(
-        "q-any-list",
-        "guards/core/remediation/quorum.py",
-        "if len({view.members for view in views}) > 1:",
-        "if False:",
-        "tests/guards/core/remediation/test_quorum.py::test_remediation_is_forbidden_if_one_etcd_member_reports_an_alarm_or_an_inconsistent_status",
-    ),
-    Bug(
-        "q-stale-member",
-        "guards/core/remediation/members.py",
-        "    elif rest:\n",
-        "    elif False:\n",
-        "tests/guards/core/remediation/test_quorum.py::test_stale_member_without_a_machine_forbids_remediation",
-    ),
     Bug(
         "q-prefix-is-a-name",
         "guards/core/evidence.py",
@@ -81,179 +18,12 @@ BUGS = (
         "return one.startswith(other) or",
         "tests/guards/core/remediation/test_quorum.py::test_host_names_match_ignoring_case_and_an_omitted_domain",
     ),
-    Bug("r-stage-ignored", PROOF, "if own.stage not in WORKING_STAGES:", "if False:", ON_WORKER),
-    Bug(
-        "r-just-booted",
-        "guards/core/remediation/objections.py",
-        "    if own.up_for < case.poll.parameters.stuck_after:\n",
-        "    if False:\n",
-        "tests/guards/core/remediation/test_proof.py::test_recently_booted_machine_is_not_remediated",
-    ),
-    Bug("r-maintenance", PROOF, "if is_maintenance(own):", "if False:", ON_WORKER),
-    Bug(
-        "r-denied-is-nobody",
-        "guards/core/remediation/objections.py",
-        "elif not is_unreachable(own):",
-        "elif False:",
-        "tests/guards/core/remediation/test_objections_name_their_evidence.py::test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied",
-    ),
-    Bug(
-        "r-neighbours-unasked",
-        PROOF,
-        "if not isinstance(answer, Answer):",
-        "if False and not isinstance(answer, Answer):",
-        ON_WORKER,
-    ),
-    Bug(
-        "r-any-name",
-        PROOF,
-        "if case.machine.node and not same_host(case.machine.node, own.hostname):",
-        "if False:",
-        ON_WORKER,
-    ),
-    Bug("r-neighbours-name", PROOF, "elif not same_host(machine.node, answer.hostname):", "elif False:", ON_WORKER),
-    Bug("r-hands-off", PROOF, "for why in machine.remediation_blocked_by:", "for why in ():", ON_WORKER),
-    Bug("r-paused", PROOF, "for what in case.poll.paused:", "for what in ():", ON_WORKER),
-    Bug("r-hold", PROOF, "if cluster.hold is not None:", "if False:", ON_WORKER),
-    Bug(
-        "r-before",
-        PROOF,
-        "if machine.uid in case.poll.memory.down_before:",
-        "if False:",
-        R + "test_machine_down_before_run_is_not_remediated",
-    ),
-    Bug(
-        "r-own-node",
-        PROOF,
-        "if not ours or any(same_host(ours, name) for name in called):",
-        "if not ours:",
-        R + "test_machine_hosting_the_step_is_not_remediated",
-    ),
-    Bug(
-        "r-no-steady-poll",
-        PROOF,
-        "if steady is None or not steady.lasted",
-        "if steady is not None and False and not steady.lasted",
-        R + "test_remediation_waits_a_minute_after_management_api_outage",
-    ),
-    Bug(
-        "r-others-down",
-        PROOF,
-        "    if down:\n",
-        "    if False:\n",
-        "tests/guards/core/remediation/test_proof.py::test_remediation_is_blocked_unless_the_rest_of_the_pool_is_healthy_and_of_the_desired_size",
-    ),
-    Bug(
-        "r-others-deleting",
-        PROOF,
-        "    if deleting:\n",
-        "    if False:\n",
-        "tests/guards/core/remediation/test_proof.py::test_remediation_is_blocked_unless_the_rest_of_the_pool_is_healthy_and_of_the_desired_size",
-    ),
-    Bug(
-        "r-others-missing",
-        PROOF,
-        "if len(case.others) + 1 != case.slots:",
-        "if False:",
-        "tests/guards/core/remediation/test_proof.py::test_remediation_is_blocked_unless_the_rest_of_the_pool_is_healthy_and_of_the_desired_size",
-    ),
-    Bug(
-        "r-foreign",
-        PROOF,
-        "if machine.foreign:",
-        "if False:",
-        "tests/guards/core/remediation/test_proof.py::test_orphaned_machine_is_never_remediated",
-    ),
-    Bug(
-        "r-foreign-control-plane",
-        PROOF,
-        "if foreign and Scope.CONTROL_PLANE in case.poll.scopes:",
-        "if False:",
-        "tests/guards/core/remediation/test_proof.py::test_orphaned_control_plane_machine_blocks_worker_remediation",
-    ),
-    Bug(
-        "r-probe",
-        PROOF,
-        "if cluster.remote_connection is not Ready.TRUE:",
-        "if cluster.remote_connection is Ready.FALSE:",
-        "tests/guards/core/remediation/test_proof.py::test_unreachable_workload_api_blocks_remediation",
-    ),
-    Bug(
-        "r-infrastructure",
-        PROOF,
-        "case.rung.action is Action.DELETE and not case.machine.infrastructure_ready",
-        "False",
-        "tests/guards/core/remediation/test_proof.py::test_stuck_machine_may_not_be_deleted_while_its_infrastructure_is_not_ready",
-    ),
-    Bug(
-        "q-not-asked",
-        PROOF,
-        "    if case.machine.scope is not Scope.CONTROL_PLANE:\n        return\n",
-        "    return\n",
-        ON_CP,
-    ),
-    Bug(
-        "l-second-reboot",
-        LADDER,
-        "    if rebooted is None:\n",
-        "    if True:\n",
-        L + "test_machine_still_stuck_after_reboot_is_deleted_and_replaced",
-    ),
-    Bug(
-        "l-unproven-goes-on",
-        LADDER,
-        "if rebooted.state not in (State.PROVEN, State.NOT_BACK):",
-        "if False:",
-        L + "test_reboot_request_is_repeated_only_if_talos_refused_it",
-    ),
-    Bug(
-        "l-reboot-only",
-        LADDER,
-        "if poll.parameters.remediate is Remediate.REBOOT:",
-        "if False:",
-        L + "test_reboot_only_mode_fails_with_reason_when_reboot_does_not_help",
-    ),
-    Bug(
-        "l-impatient",
-        LADDER,
-        "since is not None and poll.now - since >= poll.parameters.stuck_after",
-        "since is not None",
-        "tests/guards/core/remediation/test_silence_that_counts.py::test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_of_silence",
-    ),
-    Bug(
-        "l-outdated-deleted",
-        "guards/core/remediation/ladder.py",
-        "if outdated and not left_etcd(machine, poll.snapshot, answers):",
-        "if False:",
-        "tests/guards/core/remediation/test_rungs.py::test_remediation_never_deletes_an_outdated_worker",
-    ),
     Bug(
         "b-one-more",
         REMEDIATION,
         "len(gone) >= allowed",
         "len(gone) > allowed",
         L + "test_exhausted_remediation_budget_also_blocks_later_runs",
-    ),
-    Bug(
-        "b-only-this-day",
-        LEDGER,
-        " or live.get(act.pool) == act.generation",
-        "",
-        "tests/guards/core/test_ledger.py::test_remediation_counts_towards_max_remediations_until_it_is_a_day_old_and_the_spec_has_changed",
-    ),
-    Bug(
-        "b-only-this-generation",
-        LEDGER,
-        "act.at > since or ",
-        "",
-        "tests/guards/core/test_ledger.py::test_remediation_counts_towards_max_remediations_until_it_is_a_day_old_and_the_spec_has_changed",
-    ),
-    Bug(
-        "b-forgotten",
-        "guards/core/lease_state.py",
-        "if a.open or a in counted or a.at > since or a.uid not in gone)",
-        "if a.open)",
-        "tests/guards/core/test_ledger.py::test_remediation_record_is_dropped_once_its_machine_is_gone_and_it_no_longer_uses_up_the_budget",
     ),
     Bug(
         "p-any-boot-time",
@@ -270,13 +40,6 @@ BUGS = (
         "tests/guards/core/remediation/test_rungs.py::test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation",
     ),
     Bug(
-        "f-no-workflow-check",
-        ACT,
-        "if why_not := why_not_running(own, self.parameters, str(self.step)):",
-        "if False:",
-        F + "test_pod_that_outlives_its_workflow_or_step_does_not_remediate",
-    ),
-    Bug(
         "f-phase-ignored",
         OUTCOME,
         'if phase != "Running" or shutdown:',
@@ -284,60 +47,11 @@ BUGS = (
         F + "test_pod_that_outlives_its_workflow_or_step_does_not_remediate",
     ),
     Bug(
-        "f-steal",
-        LEASE,
-        "reason = self._standing(lease, holder) if holder else None",
-        "reason = None",
-        F + "test_run_never_takes_over_the_lease_from_a_holder_that_may_still_be_running",
-    ),
-    Bug(
-        "a-intent-forgotten",
-        ACT,
-        "if not self.session.store(with_act(self.session.ledger(poll), act)):",
-        "if False:",
-        L + "test_run_succeeds_after_one_reboot_fixes_stuck_machine",
-    ),
-    Bug(
         "a-act-after-the-open-one",
         REMEDIATION,
         "    if pending is not None:\n",
         "    if False:\n",
         "tests/guards/core/remediation/test_rungs.py::test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation",
-    ),
-    Bug(
-        "a-old-evidence",
-        "guards/runner/remediator.py",
-        "if too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):",
-        "if False:",
-        "tests/guards/runner/remediation/test_crashes.py::test_process_frozen_for_a_minute_does_not_reboot_based_on_its_outdated_poll",
-    ),
-    Bug(
-        "f-no-standstill",
-        LEASE,
-        "    if left > timedelta(0):\n",
-        "    if False:\n",
-        F + "test_lease_still_being_renewed_is_not_taken_over_after_its_workflow_ended",
-    ),
-    Bug(
-        "f-begins-anew",
-        "guards/kube/lease/lock.py",
-        "if lease is None and first_pod:",
-        "if lease is None:",
-        "tests/guards/runner/remediation/test_fence.py::test_run_reboots_no_machine_after_its_lease_was_deleted_even_if_its_pod_restarts",
-    ),
-    Bug(
-        "f-forgetful",
-        TENURE,
-        "        if not self.fence.held or ledger.progress is None or not under_way:\n",
-        "        if True:\n",
-        F + "test_progress_timeout_keeps_counting_across_pod_restart",
-    ),
-    Bug(
-        "f-never-renewed",
-        TENURE,
-        "now - self._written_at >= RENEW_EVERY",
-        "False",
-        F + "test_lease_is_renewed_during_long_poll_interval",
     ),
     Bug(
         "n-last-run",

@@ -6,7 +6,6 @@ AUTHORITY, CONNECTION, SILENCE = "guards/talos/authority.py", "guards/talos/conn
 BACKSTOP_KNOBS, CLIENT = "guards/talos/rounds.py", "guards/talos/client.py"
 STRANGERS = "tests/guards/talos/test_foreign_servers.py::test_"
 REBOOT = "tests/guards/talos/test_reboot.py::test_"
-RULES = STRANGERS + "machine_that_violates_http2_is_classified_as_broken"
 
 BUGS = (
     Bug(

@@ -2,6 +2,7 @@
 
 import re
 
+from tests.meta.mutation.tables import modules
 from tests.meta.seeded.test_seeded_bugs import BUGS, ROOT
 
 
@@ -20,3 +21,7 @@ def test_each_seeded_bug_names_an_existing_test() -> None:
     texts = {file: (ROOT / file).read_text() for file, _ in named.values()}
     lost = [bug for bug, (file, test) in named.items() if not re.search(rf"^def {test}\(", texts[file], re.MULTILINE)]
     assert not lost
+
+
+def test_no_bug_is_seeded_in_a_module_all_of_whose_mutants_are_tried() -> None:
+    assert {bug.file for bug in BUGS} & {module.path for module in modules() if module.whole} == set()

@@ -15,7 +15,7 @@ from tests.support.admission.case import LATER, LEAVE, TOUCH, UPDATE, permit, sc
 from tests.system.cluster.admission import Answer, Gate, gated, path_of
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import ROOT, Management
-from workflows.manifests.admission.policy import EXPIRED, NO_CLOCK
+from workflows.manifests.admission.variables import EXPIRED, NO_CLOCK
 
 pytestmark = pytest.mark.cluster("capi")
 

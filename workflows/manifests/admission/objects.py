@@ -10,6 +10,7 @@ from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
 from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
+from workflows.manifests.admission.by_cluster import GatedDelete
 from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
 from workflows.site import Cluster, Site, strict
 
@@ -111,11 +112,11 @@ def _policy(site: Site, namespace: str) -> Manifest:
     return manifest(_ADMISSION, _POLICY, _metadata(policy_name(namespace), -4), spec=spec)
 
 
-def _gated_delete(site: Site, cluster: Cluster) -> policy.GatedDelete | None:
+def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
     adapter, account = site.adapter_of(cluster), site.service_account_of(cluster)
     if not (adapter and account and isinstance(adapter.gate, DeleteGate)):
         return None
-    return policy.GatedDelete(cluster.name, account, adapter.gate.hook, adapter.remediates_itself)
+    return GatedDelete(cluster.name, account, adapter.gate.hook, adapter.remediates_itself)
 
 
 def _binding(cluster: Cluster) -> Manifest:

@@ -15,6 +15,7 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL, MARK, permit_name
 from guards.shared.strict import STEP_LABEL
 from workflows.manifests.admission import policy
+from workflows.manifests.admission.variables import IS_HELD
 from workflows.manifests.metadata import Manifest
 
 BUDGET_LABEL = f"{MARK}protect"
@@ -73,7 +74,7 @@ variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
 oldObject.?status.?replicas.orValue(variables.before)""",
 }
 _STRICT = {
-    "held": policy.IS_HELD,
+    "held": IS_HELD,
     "step": f"int(params.metadata.labels['{STEP_LABEL}'])",
 }
 _OF_A_TOPOLOGY = {

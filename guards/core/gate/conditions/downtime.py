@@ -59,7 +59,7 @@ def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     """
     if removal.loss is Loss.NOTHING:
         return
-    machines = others(poll.snapshot) if removal.is_repair else removal.machines
+    machines = others(poll.snapshot) if removal.only_unavailable else removal.machines
     if unsure := {m: left for m in machines if (left := left_to_watch(poll, m))}:
         down = f"{names(list(unsure))} {'stays' if len(unsure) == 1 else 'stay'} down"
         yield Wait(

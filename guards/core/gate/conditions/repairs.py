@@ -131,7 +131,7 @@ def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding
         yield Finding("repair-after", f"{names(early)} may still come back")
     elif rivals := [m for m in could_go(poll, pool, removal) if m not in first]:
         yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(first)}")
-    elif not (removal.is_repair and _outrank_the_available(poll, pool, first)):
+    elif not (removal.only_unavailable and _outrank_the_available(poll, pool, first)):
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(first)}")
 
 

@@ -26,9 +26,9 @@ def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outc
     found: list[Outcome] = []
     for probe, (rule, *_) in PER_MACHINE.items() if names else ():
         if (results := poll.snapshot.probed.outcomes.get(probe)) is not None:
-            found += [each for each in results if each.pool == str(pool) and each.machine in ("", *names)]
+            found += [each for each in results if each.pool == pool.reference and each.machine in ("", *names)]
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.memory.observes:
-            found.append(Outcome(rule, Status.UNKNOWN, str(pool), pool.name, f"{rule} has not been evaluated"))
+            found.append(Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, f"{rule} has not been evaluated"))
     return found
 
 

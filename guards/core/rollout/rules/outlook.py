@@ -9,7 +9,7 @@ from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
 from guards.core.gate.conditions.priority import goes_first, is_retry
 from guards.core.gate.conditions.records import open_replacements, retried_records
-from guards.core.gate.holds import needs_control_plane_run
+from guards.core.gate.holds.order import needs_control_plane_run
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
@@ -104,4 +104,4 @@ def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]
             retry = hold == "replacement" and is_retry(poll, removal)
             if retry or (hold == "budget" and shared) or (first and first.waits and first.waits[0].urgent):
                 run = new_run(commands.submit(poll, scope=Scope.ALL))
-                yield Finding("new-run", f"{removal} must be replaced first", str(turn.pool), remedies=(run,))
+                yield Finding("new-run", f"{removal} must be replaced first", turn.pool.reference, remedies=(run,))

@@ -11,12 +11,13 @@ from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
 from guards.core.gate.conditions.records import closing_waits_of, open_replacements
-from guards.core.gate.machines.accounting import counted, unpermitted
+from guards.core.gate.machines.accounting import counted
+from guards.core.gate.machines.attribution import unpermitted
 from guards.core.gate.machines.damage import damage, down_with_data, in_flight
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import is_empty
-from guards.core.gate.plan import FINAL, Turn, plan, wanted
+from guards.core.gate.plan import Turn, plan, wanted
 from guards.core.model import Machine
 from guards.core.poll import Poll, age, is_ready, may_be_starting, others
 from guards.core.rollout.rules.counts import counts_of
@@ -25,8 +26,11 @@ from guards.core.verdict import Finding, Wait
 from guards.core.wording import are, few, names, with_causes
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, Risk, new_run, rerun
+from guards.shared.rules import traits
 
-NEEDS_OPERATOR = FINAL | {"delete-machine"}
+
+def _ends_the_run(hold: Finding) -> bool:
+    return traits(hold.rule).ends_run or traits(hold.rule).ends_repair_run
 
 
 def outages(poll: Poll) -> Iterator[Finding]:
@@ -84,8 +88,8 @@ def _will_move(poll: Poll, turn: Turn) -> bool:
 
 def _stuck(poll: Poll, turn: Turn) -> Iterator[Finding]:
     yield from (each.finding for each in turn.waits if _is_hopeless(poll, each))
-    if turn.hold and not turn.waits and turn.hold.rule in NEEDS_OPERATOR:
-        yield replace(turn.hold, subject=str(turn.pool))
+    if turn.hold and not turn.waits and _ends_the_run(turn.hold):
+        yield replace(turn.hold, subject=turn.pool.reference)
 
 
 def _is_hopeless(poll: Poll, wait: Wait) -> bool:
@@ -106,8 +110,8 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
     repeat = replace(rerun(again, "repeat the repair run once the cause is fixed"), loss=loss)
     ways = (each for each in remedies(poll) if each.commands != (again,) or each.first)
-    own = tuple(each for each in cause.remedies if not each.only_starts_a_run or cause.rule in FINAL)
-    later = () if cause.rule in NEEDS_OPERATOR else (repeat,)
+    own = tuple(each for each in cause.remedies if not each.only_starts_a_run or traits(cause.rule).ends_run)
+    later = () if _ends_the_run(cause) else (repeat,)
     return replace(cause, remedies=(*ways, *own, *later))
 
 

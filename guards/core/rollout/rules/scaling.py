@@ -6,7 +6,7 @@ preflight waits for the missing machines, because one poll often cannot tell the
 
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, allowed, is_available, is_young
+from guards.core.poll import Poll, budget_of, is_available, is_young
 from guards.core.rollout.tracking.connectivity import is_unreachable
 from guards.core.rollout.tracking.pools import filled
 from guards.core.run_state import Pin
@@ -29,7 +29,7 @@ def may_be_scaling(poll: Poll, ledger: LeaseState) -> bool:
         short = [pool for pool in poll.snapshot.pools_of(scope) if _shortfall(poll, pool)]
         lost = sum(_shortfall(poll, pool) for pool in short if _cannot_have_grown(poll, pool, ledger))
         late = poll.now - poll.memory.started_at >= poll.progress_timeout(scope)
-        if short and (late or lost > allowed(poll, scope)):
+        if short and (late or lost > budget_of(poll, scope)):
             return False
     return True
 

@@ -51,7 +51,7 @@ def strategy_of(pool: Pool) -> Iterator[Finding]:
             "strategy",
             f"rollout strategy is {pool.strategy.type}, must be RollingUpdate "
             f"({pool.strategy.type} replaces nothing by itself)",
-            str(pool),
+            pool.reference,
             ("type",),
             (safe("set the strategy to RollingUpdate in git"),),
         )
@@ -66,7 +66,7 @@ def _control_plane_strategy(pool: Pool) -> Iterator[Finding]:
         yield Finding(
             "max-surge",
             f"maxSurge is {_seen(surge, 1)}, must be 0 (there is no spare machine)",
-            str(pool),
+            pool.reference,
             MAX_SURGE,
             (_NO_SURGE,),
         )
@@ -82,7 +82,7 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
             "max-surge",
             f"maxSurge is {_seen(pool.strategy.max_surge, 1)}{_resolved(surge, pool)}, "
             "must be 0 (there is no spare machine)",
-            str(pool),
+            pool.reference,
             MAX_SURGE,
             (_NO_SURGE,),
         )
@@ -90,7 +90,7 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
         yield Finding(
             "max-unavailable",
             f"maxUnavailable is {_seen(pool.strategy.max_unavailable, 0)}{_resolved(unavailable, pool)}, must be 1",
-            str(pool),
+            pool.reference,
             MAX_UNAVAILABLE,
             (safe("set maxUnavailable to 1 in git"),),
         )
@@ -106,11 +106,13 @@ def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
     if pool.replicas < 2:
         text = f"{what}: a single machine needs a spare to be replaced"
         workers = safe("to roll out only the workers, submit with --scope workers")
-        yield Finding("control-plane-size", text, str(pool), remedies=(workers,))
+        yield Finding("control-plane-size", text, pool.reference, remedies=(workers,))
     elif pool.replicas == 2 and not allow_two:
         text = f"{what}: etcd cannot tolerate a failure during the rollout"
         allow = Remedy("submit with --allow-two-control-planes if you accept that", loss=Risk.QUORUM)
-        yield Finding("control-plane-size", text, str(pool), remedies=(safe("scale the control plane to 3"), allow))
+        yield Finding(
+            "control-plane-size", text, pool.reference, remedies=(safe("scale the control plane to 3"), allow)
+        )
 
 
 def in_parallel(deployments: list[str], are: str, allowed: int) -> Finding:

@@ -113,6 +113,6 @@ def _obstacles(poll: Poll, name: str) -> list[Wait]:
     for turn in plan(poll):
         for removal in turn.removals:
             if removal not in turn.allowed and any(machine.name == name for machine in removal.machines):
-                waits = [each for each in turn.waits if each.before == str(removal)]
+                waits = [each for each in turn.waits if each.before == removal.key]
                 return waits or ([Wait(turn.hold.rule, turn.hold.text)] if turn.hold and turn.hold.rule else [])
     return []

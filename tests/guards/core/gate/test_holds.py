@@ -5,7 +5,8 @@ Each case expects a rule id and part of its message, or no hold.
 
 import pytest
 
-from guards.core.gate.holds import Request, holds
+from guards.core.gate.holds import holds
+from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.removals import removals
 from guards.core.model import Ready
 from guards.core.run_state import Pin

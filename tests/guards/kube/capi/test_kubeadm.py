@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.explain.findings import findings
-from guards.core.gate.machines.accounting import unpermitted
+from guards.core.gate.machines.attribution import unpermitted
 from guards.core.rollout.decide import decide
 from guards.exits import Exit
 from guards.parameters import Scope

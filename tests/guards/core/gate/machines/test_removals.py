@@ -46,7 +46,7 @@ def test_each_removal_is_classified_by_the_state_of_its_machine_such_as_healthy_
 def test_only_removing_a_healthy_machine_uses_up_the_unavailability_budget():
     all_kinds = [Removal(permit("w-old", 2), (), loss) for loss in Loss]
     assert [each.loss for each in all_kinds if not each.free] == [Loss.HEALTHY]
-    assert [each.loss for each in all_kinds if each.is_repair] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
+    assert [each.loss for each in all_kinds if each.only_unavailable] == [Loss.NOTHING, Loss.BROKEN, Loss.DEGRADED]
 
 
 def test_removal_is_described_by_its_machine_name_or_by_its_machine_set_if_it_has_no_machine():

@@ -1,0 +1,105 @@
+"""Reasons to withhold a permit. To add one, write a function and list it in the table below.
+
+A hold sees two sets of machines. `removal.machines` are those that the controller is expected to remove, and decide
+whose turn it is. `could_go` adds those that it might pick instead. A hold about what is on a machine's disks uses the
+second.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from guards.core.gate.conditions.preconditions import precondition_holds
+from guards.core.gate.conditions.priority import skips_the_queue
+from guards.core.gate.conditions.repairs import needs_a_name, repair_holds
+from guards.core.gate.conditions.retries import retry_holds
+from guards.core.gate.conditions.successors import filled_first, no_successor
+from guards.core.gate.conditions.windows import no_window
+from guards.core.gate.holds.authority import health_unknown, not_ours_to_permit, stopped_by_operator
+from guards.core.gate.holds.budget import budget, no_longer_free, one_machine_per_pool
+from guards.core.gate.holds.order import out_of_turn, template_changed
+from guards.core.gate.holds.quorum import quorum
+from guards.core.gate.holds.replacements import open_replacement
+from guards.core.gate.holds.request import Hold, Request
+from guards.core.gate.machines.removals import Loss
+from guards.core.verdict import Finding
+
+
+def _of_a_repair_run(request: Request) -> Iterator[Finding]:
+    if not request.poll.parameters.repair:
+        return
+    yield from repair_holds(request.poll, request.pool, request.removal)
+    earlier = [removal for _, removal in request.allowed_ahead if removal.machines]
+    if request.removal.machines and earlier:
+        yield Finding("order", f"{earlier[0]} goes first")
+
+
+def _no_successor(request: Request) -> Iterator[Finding]:
+    return no_successor(request.poll, request.pool, request.removal)
+
+
+def _may_be_filled_first(request: Request) -> Iterator[Finding]:
+    return filled_first(request.poll, request.pool, request.removal)
+
+
+def _no_usable_window(request: Request) -> Iterator[Finding]:
+    return no_window(request.poll, request.pool)
+
+
+def _retry(request: Request) -> Iterator[Finding]:
+    return retry_holds(request.poll, request.pool, request.removal, [each for _, each in request.allowed_ahead])
+
+
+def _possible_last_copy(request: Request) -> Iterator[Finding]:
+    return needs_a_name(request.poll, request.pool, request.removal)
+
+
+def _failed_precondition(request: Request) -> Iterator[Finding]:
+    return precondition_holds(request.poll, request.pool, request.removal)
+
+
+FIRST: tuple[Hold, ...] = (
+    not_ours_to_permit,
+    stopped_by_operator,
+    health_unknown,
+    _of_a_repair_run,
+    quorum,
+    no_longer_free,
+)
+"""The holds that apply to every removal."""
+
+_IN_TURN: tuple[Hold, ...] = (
+    out_of_turn,
+    template_changed,
+    _no_successor,
+    one_machine_per_pool,
+    budget,
+    open_replacement,
+    _no_usable_window,
+    _retry,
+)
+BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
+    # No data and no capacity is at stake.
+    Loss.NOTHING: (_no_successor, _may_be_filled_first),
+    # Its capacity is gone already, but its disks may hold the last copy.
+    Loss.BROKEN: (out_of_turn, template_changed, _no_successor, open_replacement, _retry),
+    # It may still serve, so it only has an earlier place in the queue.
+    Loss.DEGRADED: _IN_TURN,
+    # The pool keeps its replicas, so only the data matters.
+    Loss.SURPLUS: (_no_successor, open_replacement, _no_usable_window, _retry),
+    Loss.HEALTHY: _IN_TURN,
+}
+NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (out_of_turn, one_machine_per_pool, budget)
+"""The holds that `_of_a_repair_run` replaces."""
+
+LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
+"""They apply to every removal too. They end the run, so a replacement in progress is first seen to its end."""
+
+
+def holds(request: Request) -> Iterator[Finding]:
+    """Yield the reasons to withhold the permit, the most important first."""
+    loss = request.removal.loss
+    if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):
+        loss = Loss.DEGRADED  # beside another replacement, a broken machine waits for its turn
+    for hold in (*FIRST, *BY_LOSS[loss], *LAST):
+        if request.poll.parameters.repair and hold in NOT_IN_A_REPAIR_RUN:
+            continue
+        yield from hold(request)

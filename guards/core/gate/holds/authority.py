@@ -1,0 +1,56 @@
+"""The holds that say that this run may not decide, or cannot: it has no gate, is stopped, or does not see."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.holds.request import Request
+from guards.core.gate.machines.accounting import gate_of, is_open, overridden
+from guards.core.gate.machines.order import living
+from guards.core.model import Ready
+from guards.core.poll import is_hidden
+from guards.core.verdict import Finding
+from guards.core.wording import few, names
+from guards.shared.naming import HOLD_ANNOTATION
+from guards.shared.remedies import new_run, rerun, safe
+
+
+def not_ours_to_permit(request: Request) -> Iterator[Finding]:
+    poll, pool = request.poll, request.pool
+    gate = gate_of(poll.snapshot)
+    if gate.missing:
+        yield Finding("gate", gate.missing, remedies=(commands.CHECK_INSTALLATION,))
+    if pool.ungated:
+        yield Finding("gate", pool.ungated)
+    if is_open(poll.snapshot, pool):
+        yield Finding("override", f"the pool is {'exempt' if pool.exempt else 'open'} and rolls without permits")
+    if pool.wrong_strategy:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
+        yield Finding("strategy", pool.wrong_strategy, remedies=(safe(f"correct the strategy of {pool} in git"),))
+    if overridden(poll, request.removal.permit):
+        yield Finding("override", "an operator has permitted it")
+    if not poll.parameters.covers(pool.scope):
+        submit = commands.submit(poll, scope=pool.scope)
+        yield Finding("scope", "not in this run's scope", remedies=(new_run(submit),))
+    if poll.memory.restored:  # what this run remembers may be newer than the restored objects
+        yield Finding("new-run", "the management cluster was restored", remedies=(new_run(commands.submit(poll)),))
+
+
+def stopped_by_operator(request: Request) -> Iterator[Finding]:
+    poll, cluster = request.poll, request.poll.snapshot.cluster
+    if cluster.hold is not None:
+        ways = commands.lift_hold(poll), rerun(commands.submit(poll))
+        yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}", remedies=ways)
+    paused = poll.blocking_pauses or request.pool.paused
+    if paused:
+        yield Finding("paused", f"{few(paused)} is paused")
+
+
+def health_unknown(request: Request) -> Iterator[Finding]:
+    """Unknown is never healthy. That goes for every machine of the cluster, not only for those of this pool."""
+    snapshot, pool = request.poll.snapshot, request.pool
+    if snapshot.cluster.remote_connection is not Ready.TRUE:
+        yield Finding("unknown", "Cluster API does not report a connection to the workload cluster")
+    stale = [machine for machine in living(snapshot.machines) if is_hidden(machine)]
+    if stale:
+        yield Finding("unknown", f"the status of {names(stale)} is stale")
+    if pool.unknown:
+        yield Finding("unknown", few(pool.unknown))

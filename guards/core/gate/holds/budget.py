@@ -1,0 +1,105 @@
+"""The holds that keep the number of unavailable machines within `maxConcurrentUnavailable`.
+
+They count the worst case, in which every permit that can still be used has been used (`machines.accounting`).
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.data_safety import cycle_holds, stranded_replicas
+from guards.core.gate.conditions.priority import queued_repairs
+from guards.core.gate.holds.request import Request
+from guards.core.gate.machines.accounting import is_open, remaining, unavailable
+from guards.core.gate.machines.health import is_down, is_stable
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Loss, removals
+from guards.core.model import Pool
+from guards.core.poll import budget_of, is_in_update, is_ready
+from guards.core.verdict import Finding
+from guards.core.wording import few, names
+from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.remedies import new_run, several
+
+
+def budget(request: Request) -> Iterator[Finding]:
+    """Let a machine go only if the budget has room for it beside everything else that uses the budget."""
+    poll, pool = request.poll, request.pool
+    scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
+    peers = [each for each in poll.snapshot.pools if each is not pool and each.scope in scopes]
+
+    used: dict[str, int] = {}
+    for peer in peers:
+        count = unavailable(poll, peer)
+        if count == 0 and _is_about_to_remove(request, peer):
+            count = 1
+        if count > 0:
+            used[peer.reference] = count
+    for machine in poll.snapshot.machines:
+        # No pool counts an orphaned Machine, but its Node is as much a part of the cluster as any other.
+        if machine.foreign and machine.scope in scopes and (machine.deleting_since or not is_ready(machine)):
+            used[machine.name] = 1
+    # One unavailable machine of this pool is the one that goes. If it is another, the pool's own hold objects.
+    others_in_the_pool = unavailable(poll, pool) - 1
+    if others_in_the_pool > 0:
+        used[pool.reference] = others_in_the_pool
+
+    limit = budget_of(poll, *scopes)
+    if sum(used.values()) < limit:
+        return
+    if sum(stranded_replicas(poll, peer) for peer in peers) >= limit:  # waiting would not free the budget
+        own = new_run(commands.submit(poll, "--budget-scope scope"), text="roll with a budget for each scope")
+        yield from cycle_holds(poll, pool, request.removal, "the shared budget is used up", own)
+    yield Finding("budget", f"waiting for {few(used)} (budget {limit})")
+
+
+def _is_about_to_remove(request: Request, peer: Pool) -> bool:
+    """Return whether the pool keeps its share between two machines: it has its turn, or it needs no permit."""
+    if peer in request.pools_ahead:
+        return True
+    return is_open(request.poll.snapshot, peer) and bool(removals(request.poll, peer))
+
+
+def one_machine_per_pool(request: Request) -> Iterator[Finding]:
+    """Let a worker go only while the rest of its pool is complete. For the control plane, `quorum` does that."""
+    poll, pool, removal = request.poll, request.pool, request.removal
+    if pool.scope is not Scope.WORKERS:
+        return
+    machines = poll.snapshot.machines_in(pool)
+    # Machines that are down until they get a permit must not wait for each other, or none of them could go.
+    excused: set[str] = set()
+    if removal.only_unavailable:
+        excused = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
+    others = [machine for machine in machines if machine.name not in excused]
+
+    is_deleting = len(living(machines)) < len(machines)
+    if is_deleting or remaining(poll, pool) + len(excused) < pool.replicas:
+        unstable = [machine for machine in others if not is_stable(machine, poll)]
+        yield Finding("budget", f"waiting for {names(unstable) if unstable else 'a replacement'}")
+    updating = [machine for machine in others if is_in_update(machine, poll)]
+    if updating:  # the count above overlooks them if the pool has a surplus
+        yield Finding("budget", f"waiting for the in-place update of {names(updating)}")
+    if unavailable(poll, pool, [removal.permit]) > max(1, len(excused)):
+        yield Finding("budget", "an earlier permit of this pool may still be used")
+
+
+def no_longer_free(request: Request) -> Iterator[Finding]:
+    """Withhold the permit for an unavailable or surplus machine if it would cost availability after all.
+
+    It would if an earlier permit is used too, or if a scale-down takes a healthy worker and keeps one that is down.
+    """
+    poll, pool, removal = request.poll, request.pool, request.removal
+    if not removal.free or unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
+        return
+    kept_down = []
+    for machine in living(poll.snapshot.machines_in(pool)):
+        if machine.machine_set == removal.permit.uid and machine not in removal.machines and is_down(machine, poll):
+            kept_down.append(machine)
+    if kept_down and removal.loss is Loss.SURPLUS:
+        first = kept_down[0].name
+        steps = [commands.mark(poll, first)]
+        for machine in removal.machines:
+            if machine.goes_first and is_stable(machine, poll):
+                steps.append(commands.unmark(poll, machine.name))
+        mark = several(f"make {first} go first", steps)
+        yield Finding("delete-machine", f"it would go instead of {first}, which is down", remedies=(mark,))
+    yield Finding("budget", "an earlier permit of this pool may still be used, or a machine is not stable yet")

@@ -1,0 +1,105 @@
+"""The holds that keep the order: unavailable machines first, then the control plane, then the workers."""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.data_safety import with_data
+from guards.core.gate.conditions.priority import goes_first, skips_the_queue
+from guards.core.gate.conditions.successors import unfinished_control_plane
+from guards.core.gate.holds.request import Request
+from guards.core.gate.machines.accounting import is_open, unavailable
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import removals
+from guards.core.model import Pool
+from guards.core.poll import Poll, is_in_update, is_ready
+from guards.core.verdict import Finding
+from guards.core.wording import few, names
+from guards.parameters import Scope
+from guards.shared.remedies import Remedy, new_run
+
+
+def out_of_turn(request: Request) -> Iterator[Finding]:
+    """Withhold the permit while an unavailable machine, or the control plane, has its turn."""
+    poll, pool, removal = request.poll, request.pool, request.removal
+    # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
+    for _, earlier in request.allowed_ahead:
+        if not with_data(earlier):
+            continue
+        if earlier.only_unavailable:
+            yield Finding("order", f"{earlier} is unavailable and goes first")
+            break
+        if removal.only_unavailable:
+            yield Finding("order", f"{earlier} goes first")
+            break
+    if pool.scope is not Scope.WORKERS or skips_the_queue(poll, removal):
+        return
+
+    # A worker that may be what holds the control plane goes before it, but never while the control plane changes.
+    follows_the_control_plane = not goes_first(poll, pool, removal)
+    if follows_the_control_plane:
+        yield from needs_control_plane_run(poll)
+        if any(_has_work_left(poll, each) for each in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+            yield Finding("order", "the control plane goes first")
+    yield from _control_plane_unsettled(poll)
+    if follows_the_control_plane:
+        yield from unfinished_control_plane(poll)
+
+
+def _has_work_left(poll: Poll, pool: Pool) -> bool:
+    return bool(removals(poll, pool) or unavailable(poll, pool) or pool.pending)
+
+
+def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
+    """Yield why the control plane is not at rest."""
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        count = len(poll.snapshot.machines_in(pool))
+        if count < pool.replicas:
+            yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
+        doubts = [*pool.unknown, *pool.held_up]
+        if not pool.etcd_healthy:
+            doubts.append("etcd health is not reported")
+        if doubts:
+            yield Finding("order", f"{pool} has not settled: {few(doubts)}")
+    # A control plane of an unsupported kind has no pool, but its Machines still show whether it is at rest.
+    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    moving = [m for m in machines if m.deleting_since is not None or m.leaving or not is_ready(m)]
+    if moving:
+        yield Finding("order", f"waiting for the control plane ({names(moving)})")
+    updating = [machine for machine in machines if is_in_update(machine, poll)]
+    if updating:
+        yield Finding("order", f"waiting for the in-place update of {names(updating)}")
+
+
+def needs_control_plane_run(poll: Poll) -> Iterator[Finding]:
+    """Ask for another run if the control plane needs permits, and this run covers only the workers."""
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        if not poll.parameters.covers(pool.scope) and removals(poll, pool) and not is_open(poll.snapshot, pool):
+            run = _unless_queued(commands.submit(poll, scope=Scope.ALL))
+            yield Finding("new-run", f"{pool} must roll first", remedies=(run,))
+
+
+def template_changed(request: Request) -> Iterator[Finding]:
+    """Leave a worker pool to the next run if its template has changed during this one.
+
+    The same commit may also change the control plane, which must go first. Argo CD may not have applied that change
+    yet, because it can be in a later sync wave.
+    """
+    if has_new_template(request.poll, request.pool):
+        run = _unless_queued(commands.submit_for(request.poll, request.pool))
+        yield Finding("new-run", "its template changed during this run", remedies=(run,))
+
+
+def has_new_template(poll: Poll, pool: Pool) -> bool:
+    """Return whether the worker pool got a new template during this run, and has outdated machines that are Ready."""
+    pinned = poll.memory.pinned
+    if pool.scope is not Scope.WORKERS or not pinned:
+        return False
+    if pool.from_topology:
+        return False  # Cluster API's topology controller changes the control plane first by itself
+    if pool.uid in pinned and pinned[pool.uid].template == pool.template:
+        return False
+    return any(machine.outdated and is_ready(machine) for machine in living(poll.snapshot.machines_in(pool)))
+
+
+def _unless_queued(submit: str) -> Remedy:
+    return new_run(submit, text="start a run, unless the trigger has queued one")

@@ -1,0 +1,46 @@
+"""The hold that protects etcd's quorum. It applies whatever the budget is, and also in a repair run."""
+
+from collections.abc import Iterator
+
+from guards.core.gate.holds.request import Request
+from guards.core.gate.machines.accounting import counted, usable_by
+from guards.core.gate.machines.health import is_stable
+from guards.core.poll import is_in_update, is_ready
+from guards.core.verdict import Finding
+from guards.core.wording import few, names
+from guards.parameters import Scope
+
+
+def quorum(request: Request) -> Iterator[Finding]:
+    """Let a control-plane machine go only while every other member exists, is healthy, and has no permit."""
+    poll, pool, removal = request.poll, request.pool, request.removal
+    if pool.scope is not Scope.CONTROL_PLANE:
+        return
+    (target,) = removal.machines  # the permit names this Machine, so no other one can go with it
+    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+
+    unstable = [machine for machine in machines if machine is not target and not is_stable(machine, poll)]
+    if unstable:
+        yield Finding("quorum", f"waiting for {names(unstable)}")
+    # A machine that its update has broken never settles, and must be able to go.
+    if is_in_update(target, poll) and not removal.only_unavailable:
+        yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
+    if len(machines) < pool.replicas:
+        yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
+
+    # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
+    # that all the others are healthy.
+    etcd_can_spare_it = target.name in (pool.expendable or ()) and removal.only_unavailable and not is_ready(target)
+    if not target.node and not etcd_can_spare_it:
+        yield Finding("quorum", f"{target.name} has no Node")
+    if not is_ready(target) and not removal.only_unavailable:
+        yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
+    # A target that is down is itself a reason for the provider's complaints, so they count only if it is Ready.
+    provider_objects = not pool.etcd_healthy or (bool(pool.held_up) and is_ready(target))
+    if provider_objects and not etcd_can_spare_it:
+        yield Finding("quorum", few(pool.held_up) or "the provider does not report etcd as healthy")
+
+    for permit in counted(poll):
+        if permit.name != target.name and usable_by(permit, poll.snapshot) is pool:
+            yield Finding("quorum", f"the permit for {permit} may still be used")
+            break

@@ -1,0 +1,104 @@
+"""The hold that limits how many replacements are open, where a soak time, a check or a hook guards the data.
+
+It holds a machine until the earlier successors are available. From then on, their soak times, checks and hooks hold it
+(`waits`).
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.data_safety import (
+    blocked_replicas,
+    counted_against,
+    cycle_holds,
+    holding,
+    most_open,
+    stranded_workers,
+    with_data,
+)
+from guards.core.gate.conditions.records import is_guarded, open_replacements, pool_of
+from guards.core.gate.holds.request import Request
+from guards.core.gate.machines.accounting import is_open
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Loss, removals
+from guards.core.gate.machines.roster import key_of
+from guards.core.model import Pool
+from guards.core.verdict import Finding
+from guards.core.wording import few, names
+from guards.parameters import SCOPES, Scope
+from guards.shared.remedies import safe
+
+
+def open_replacement(request: Request) -> Iterator[Finding]:
+    """Withhold the permit if too many replacements would then be open at once."""
+    yield from _too_many_in_one_write(request)
+    yield from _already_open(request)
+    yield from _about_to_open(request)
+
+
+def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
+    poll, pool, going = request.poll, request.pool, with_data(request.removal)
+    limit = most_open(poll, *SCOPES)
+    if poll.parameters.repair:
+        return  # a repair run has a stricter hold of its own
+    if not is_guarded(poll, key_of(pool)) or len(going) <= limit:
+        return
+    count = len(living(poll.snapshot.machines_in(pool)))
+    postpone = safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")
+    together = commands.overriding(poll, going[0], "remove them together, which skips their checks and hooks")
+    limits = f"the soak time, checks or hooks allow {limit} at a time"
+    text = f"Cluster API would remove {len(going)} machines in one write, and {limits}"
+    yield Finding("scale-down", text, remedies=(postpone, together))
+
+
+def _already_open(request: Request) -> Iterator[Finding]:
+    poll = request.poll
+    for record in holding(poll, request.pool, request.removal):
+        its_pool = pool_of(poll, record)
+        if its_pool and record.successor in stranded_workers(poll, its_pool):  # waiting would not close the record
+            yield from cycle_holds(poll, request.pool, request.removal, f"{record} is open")
+        if record.available_at is None:
+            yield Finding("replacement", f"{record} is open, and waits for {record.waiting_for}")
+
+
+def _about_to_open(request: Request) -> Iterator[Finding]:
+    """Count the removals that have no record yet: those that get a permit at this poll, and those that need none."""
+    poll, removal = request.poll, request.removal
+    limit = most_open(poll, *SCOPES)
+    recorded = {record.name for record in counted_against(poll, request.pool, removal)}
+    opening = []
+    for pool, earlier in request.allowed_ahead:
+        if _either_is_guarded(request, pool):
+            opening += [machine for machine in with_data(earlier) if machine.name not in recorded]
+    count = len(recorded) + len(opening) + len(with_data(removal))
+    if opening and count > limit:
+        yield Finding("replacement", f"the replacement of {names(opening)} comes first")
+
+    rolling = [pool for pool in _rolling_without_permits(request) if _either_is_guarded(request, pool)]
+    if rolling and count + len(rolling) > limit:
+        yield Finding("replacement", f"{few(map(str, rolling))} is open and rolls without permits")
+
+
+def _either_is_guarded(request: Request, other: Pool) -> bool:
+    """Copies can lie in both pools, so one guard is enough for the two pools to wait for each other."""
+    return is_guarded(request.poll, key_of(request.pool)) or is_guarded(request.poll, key_of(other))
+
+
+def _rolling_without_permits(request: Request) -> list[Pool]:
+    """Return the pools that an override has opened, and that may remove a machine at any moment."""
+    poll = request.poll
+    if request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE:
+        return []  # etcd does not wait for workers
+    replacing = {record.pool for record in open_replacements(poll) if record.available_at is None}
+    found = []
+    for pool in poll.snapshot.pools:
+        if not is_open(poll.snapshot, pool) or not removals(poll, pool):
+            continue
+        if pool.exempt:
+            continue  # the user has chosen not to have it counted
+        if key_of(pool) in replacing:
+            continue  # its record is counted already
+        if pool.is_paused or blocked_replicas(poll, pool):
+            continue  # its controller removes nothing now
+        found.append(pool)
+    return found

@@ -1,0 +1,83 @@
+"""Tell afterwards which permit a removal has used, and which removals have had none. This grants nothing."""
+
+from guards.core.gate.machines.accounting import (
+    counted,
+    gate_of,
+    holds_scale_down,
+    is_for,
+    is_open,
+    is_spent_by_update,
+    members,
+)
+from guards.core.gate.machines.order import living
+from guards.core.model import Machine, Pool, Snapshot
+from guards.core.permits import Gate, Permit
+from guards.core.poll import Poll
+from guards.parameters import Scope
+
+
+def accounts_for(permit: Permit, machine: Machine, snapshot: Snapshot) -> bool:
+    """Return whether the permit explains the machine's removal."""
+    if machine.scope is Scope.CONTROL_PLANE and is_spent_by_update(permit, machine) and not machine.updating:
+        return False  # it explains only the update, which has ended
+    if is_for(permit, machine):
+        return True
+    for pool in snapshot.pools:
+        for machine_set in pool.sets:
+            if machine_set.uid != machine.machine_set or not is_for(permit, machine_set):
+                continue
+            is_used = machine_set.generation != permit.generation
+            if is_used and (permit.floor or 0) <= machine_set.replicas < len(members(snapshot, pool, machine_set)):
+                return True
+    return False
+
+
+def has_permit(poll: Poll, machine: Machine) -> bool:
+    """Return whether a run has permitted the machine's removal, be the permit used or not."""
+    for permit in gate_of(poll.snapshot).permits:
+        if accounts_for(permit, machine, poll.snapshot):
+            return True
+        if permit.uid == machine.machine_set and permit in counted(poll):
+            return True
+    return False
+
+
+def unpermitted(snapshot: Snapshot) -> list[Machine]:
+    """Return the machines that are being removed although no permit or override allowed it."""
+    found = []
+    for pool in snapshot.pools:
+        if not _needs_permits(snapshot, pool):
+            continue
+        for machine in snapshot.machines_in(pool):
+            if not machine.leaving and machine.deleting_since is None:
+                continue
+            if machine.name in pool.remediating:
+                continue  # the gate admits a provider's own remediation
+            if not any(accounts_for(permit, machine, snapshot) for permit in _entries(snapshot)):
+                found.append(machine)
+    return found
+
+
+def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
+    if is_open(snapshot, pool) or pool.deleting:
+        return False
+    if pool.scope is Scope.CONTROL_PLANE or holds_scale_down(snapshot, pool):
+        return True
+    return len(living(snapshot.machines_in(pool))) < pool.replicas  # otherwise this is a plain scale-down
+
+
+def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
+    """Return the control-plane machines that are being updated in place without a permit or an override."""
+    found = []
+    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+        if is_open(snapshot, pool):
+            continue
+        for machine in snapshot.machines_in(pool):
+            if machine.updating and not any(is_for(permit, machine) for permit in _entries(snapshot)):
+                found.append(machine)
+    return found
+
+
+def _entries(snapshot: Snapshot) -> tuple[Permit, ...]:
+    """Return all permits and overrides. Even an expired one explains a removal that it has admitted."""
+    return (snapshot.gate or Gate()).entries

@@ -1,0 +1,202 @@
+"""What must be true of every new permit, checked just before it is written. docs/safety.md explains each invariant.
+
+This is a second opinion. It reads only the listed objects and the parameters, and shares no logic with the gate's
+holds, which are stricter. So a violation is a bug in the holds, and never a reason to wait.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+
+from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
+from guards.core.permits import Gate, Permit
+from guards.core.replacements import Replacement
+from guards.parameters import BudgetScope, Parameters, Scope
+from guards.shared.canary import parse_canary, pool_key
+from guards.shared.check_specs import decode
+from guards.shared.hooks import Phase, hooks_of
+
+LATE_WRITE = timedelta(seconds=34)
+"""How long the API server can take to store a write that it admitted just before the permit was revoked."""
+
+
+@dataclass(frozen=True, slots=True)
+class Violation:
+    invariant: str
+    text: str
+
+
+def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: Permit) -> list[Violation]:
+    """Return what `permit` violates. `gate` is the RolloutPermit as it is about to be written, with that permit."""
+    pool = _pool_of(snapshot, permit)
+    if pool is None:
+        return [Violation("target", "no pool has that Machine or MachineSet")]
+    usable = _usable(snapshot, gate)
+    taken = _taken(snapshot, pool, [permit])
+    cost = _missing(snapshot, pool, [permit]) - _missing(snapshot, pool, [])
+    # A retry is the one case in which an available machine goes out of turn, and beside its own open replacement.
+    is_retry = any(each.successor in parameters.repair_machines for each in gate.records.replacements)
+
+    found = {}
+    if pool.scope is Scope.CONTROL_PLANE:
+        found["quorum"] = _quorum(snapshot, pool, permit, usable)
+    if cost > 1 or (taken > 0 and parameters.repair):
+        found["cost"] = f"it takes {taken} available machines"
+    if cost > 0:
+        found["budget"] = _budget(snapshot, parameters, pool, usable)
+    if cost > 0 and pool.scope is Scope.WORKERS:
+        found["order"] = _order(snapshot, usable, is_retry=is_retry)
+    if taken > 0 and not is_retry:
+        found["replacement"] = _replacements(snapshot, parameters, pool, usable, gate.records.replacements)
+    return [Violation(invariant, text) for invariant, text in found.items() if text]
+
+
+def _quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> str:
+    """A control-plane machine goes only while all the others exist, are up, and have no permit."""
+    machines = snapshot.machines_in(pool)
+    if len(machines) < pool.replicas:
+        return f"only {len(machines)} of {pool.replicas} control-plane machines exist"
+    for other in snapshot.machines_of(Scope.CONTROL_PLANE):
+        if other.name == permit.name:
+            continue
+        if not _is_up(other):
+            return f"{other.name} is not available"
+        if _has_permit(other, usable):
+            return f"{other.name} may go too"
+    return ""
+
+
+def _budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit]) -> str:
+    """If every usable permit were used, no more replicas would be missing than the budget allows."""
+    missing = 0
+    for each in snapshot.pools:
+        if each.scope is pool.scope or parameters.budget_scope is BudgetScope.CLUSTER:
+            missing += _missing(snapshot, each, usable)
+    if missing > parameters.max_concurrent_unavailable:
+        return f"{missing} machines would be unavailable, and the budget is {parameters.max_concurrent_unavailable}"
+    return ""
+
+
+def _order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> str:
+    """A worker that the pool needs goes only once the control plane is complete, up to date and at rest."""
+    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+        if _missing(snapshot, pool, usable) > 0:
+            return f"{pool} lacks an available machine"
+        for machine in snapshot.machines_in(pool):
+            if machine.outdated and not is_retry:
+                return f"{machine.name} is still outdated"
+    return ""
+
+
+def _replacements(
+    snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
+) -> str:
+    """Where data is guarded, an available machine goes only if fewer replacements are open than the budget allows."""
+    own_is_guarded = _is_guarded(parameters, pool_key(pool.scope, pool.name))
+    count = 0
+    for record in records:
+        if record.departed_at is None:
+            continue  # its permit is counted below
+        lacks_a_worker = record.scope is Scope.WORKERS and not record.was_ready
+        if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _is_upgrading(snapshot, pool):
+            continue  # Cluster API creates that worker only after the control plane's upgrade
+        if own_is_guarded or _is_guarded(parameters, record.pool):
+            count += 1
+    for each in snapshot.pools:
+        if own_is_guarded or each is pool or _is_guarded(parameters, pool_key(each.scope, each.name)):
+            going = _taken(snapshot, each, usable)
+            # Where nothing guards the data, a scale-down may take several machines in one write.
+            count += min(going, 1) if each is pool and not own_is_guarded else going
+    if count > parameters.max_concurrent_unavailable:
+        return f"{count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
+    return ""
+
+
+def _is_guarded(parameters: Parameters, key: str) -> bool:
+    """Return whether the pool has a soak time, a check, or a hook for each machine."""
+    canaries = parse_canary(parameters.canary)
+    canary = canaries.get(key) or canaries.get("")
+    if canary and canary.soak:
+        return True
+    if any(check.pool in ("", key) for check in decode(parameters.checks)):
+        return True
+    phases = () if key in parameters.exempt else (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
+    return any(hooks_of(parameters.hooks, phase, [key]) for phase in phases)
+
+
+def _is_upgrading(snapshot: Snapshot, pool: Pool) -> bool:
+    return any(machine.version != pool.version for machine in snapshot.machines_in(pool))
+
+
+def _is_up(machine: Machine) -> bool:
+    is_going = machine.deleting_since is not None or machine.leaving or bool(machine.updating)
+    return machine.ready is Ready.TRUE and not machine.unmet and not is_going
+
+
+def _pool_of(snapshot: Snapshot, permit: Permit) -> Pool | None:
+    for pool in snapshot.pools:
+        targets = snapshot.machines_in(pool) if pool.scope is Scope.CONTROL_PLANE else pool.sets
+        if any(each.uid == permit.uid for each in targets):
+            return pool
+    return None
+
+
+def _usable(snapshot: Snapshot, gate: Gate) -> list[Permit]:
+    """Return the permits and the overrides of single machines under which a write may still be stored."""
+    earliest = snapshot.server_time - LATE_WRITE
+    permits = [each for each in gate.permits if each.revoked_at is None or each.revoked_at > earliest]
+    overrides = [each.as_permit for each in gate.overrides if each.expires_at is None or each.expires_at > earliest]
+    return permits + overrides
+
+
+def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
+    for permit in permits:
+        if (permit.kind, permit.name) != ("Machine", machine.name) or permit.uid not in ("", machine.uid):
+            continue
+        # A Machine outlives its in-place update, which spends the permit.
+        updated_at = machine.update_changed_at
+        if updated_at is None or permit.granted_at is None or updated_at < permit.granted_at:
+            return True
+    return False
+
+
+def _missing(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+    """Count the pool's replicas that would have no available machine after these permits were used."""
+    up = sum(_is_up(machine) for machine in snapshot.machines_in(pool))
+    return max(pool.replicas - up + _taken(snapshot, pool, permits), 0)
+
+
+def _taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+    """Count the pool's available machines that these permits would remove."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        return sum(_is_up(machine) and _has_permit(machine, permits) for machine in snapshot.machines_in(pool))
+    return sum(_taken_from(snapshot, pool, each, permits) for each in pool.sets)
+
+
+def _taken_from(snapshot: Snapshot, pool: Pool, machine_set: MachineSet, permits: Sequence[Permit]) -> int:
+    floors = []
+    for permit in permits:
+        # The permitted write raises the generation, so a permit for another generation is spent.
+        if (permit.name, permit.generation) == (machine_set.name, machine_set.generation):
+            floors.append(permit.floor or 0)
+    if not floors:
+        return 0
+    machines = [m for m in snapshot.machines_in(pool) if m.machine_set == machine_set.uid and not m.deleting_since]
+    up = [machine for machine in machines if _is_up(machine)]
+    first = [machine for machine in machines if machine not in up and _goes_before(pool, machine, up)]
+    return min(max(len(machines) - min(floors) - len(first), 0), len(up))
+
+
+def _goes_before(pool: Pool, down: Machine, up: Sequence[Machine]) -> bool:
+    """Return whether a MachineSet deletes this machine before all of `up` (machineset_deletion_order.go, 1.14)."""
+    if down.goes_first:
+        return True
+    if any(machine.goes_first for machine in up):
+        return False
+    if down.failing or down.updating or not down.node:
+        return True
+    if pool.deletion_order == "Oldest":
+        return all(down.created_at < machine.created_at for machine in up)
+    if pool.deletion_order == "Newest":
+        return all(down.created_at > machine.created_at for machine in up)
+    return not up

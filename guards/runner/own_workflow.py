@@ -1,0 +1,56 @@
+"""Read the run's own Workflow: whether it is suspended or has ended, and which of its hooks have finished."""
+
+from dataclasses import dataclass, replace
+
+from guards.core.poll import Poll
+from guards.core.rounds import Display
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.nodes import nodes_by_id
+from guards.kube.argo.rounds import display_of
+from guards.kube.argo.unstarted import is_failed_hook, unscheduled_hook, with_causes
+from guards.kube.argo.workflow import is_suspended, why_not_running
+from guards.kube.errors import KubeError
+from guards.kube.ports import ManagementCluster, Object
+from guards.runner.revocation import Withheld
+from guards.runner.session import LeaseSession
+
+
+@dataclass
+class OwnWorkflow:
+    cluster: ManagementCluster
+    session: LeaseSession
+    is_unreadable: bool = False
+    """Whether the last `read_into` failed, so that the Workflow may be suspended without this run knowing it."""
+    has_ended: bool = False
+
+    def read_into(self, poll: Poll) -> Poll:
+        """Return the poll with the Workflow's current state, or unchanged if that cannot be read."""
+        try:
+            workflow = self._get()
+            display = self._display(workflow, poll)
+        except KubeError:
+            self.is_unreadable = True
+            return poll
+        self.is_unreadable = False
+        self.has_ended = bool(why_not_running(workflow, poll.parameters, str(self.session.step)))
+        state = replace(poll.memory.workflow, suspended=is_suspended(workflow), display=display)
+        if state == poll.memory.workflow:
+            return poll  # it keeps what has been computed from it
+        return replace(poll, memory=replace(poll.memory, workflow=state))
+
+    def require_running(self) -> None:
+        """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""
+        why = why_not_running(self._get(), self.session.parameters, str(self.session.step))
+        if why:
+            raise Withheld(why)
+
+    def _get(self) -> Object:
+        parameters = self.session.parameters
+        return self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+
+    def _display(self, workflow: Object, poll: Poll) -> Display:
+        nodes = nodes_by_id(workflow)
+        display = display_of(workflow, nodes)
+        if any(run.failure for run in display.hooks):
+            display = display_of(workflow, nodes_by_id(with_causes(self.cluster, workflow, is_failed_hook)))
+        return replace(display, unscheduled=unscheduled_hook(workflow, nodes, poll.snapshot.server_time))

@@ -1,0 +1,84 @@
+"""The CEL expressions of the gate's admission policy that differ between the clusters of a namespace."""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from guards.shared.naming import (
+    UPDATE_IN_PROGRESS,
+)
+
+SPELLED_OUT = 20
+"""The largest number of clusters for which the admission policy's CEL expressions list every cluster by name.
+
+With more clusters, a condition that holds for most of them lists only the exceptions.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class GatedDelete:
+    """The data that the admission policy needs to block one cluster's control-plane Machine deletions.
+
+    It is used if the cluster's control-plane provider begins a machine's removal by deleting the Machine object.
+    """
+
+    cluster: str
+    service_account: str
+    """The provider's ServiceAccount, as NAMESPACE/NAME."""
+    hook: str
+    remediates_itself: bool
+
+    def expression(self, clusters: str) -> str:
+        """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down."""
+        clauses = [
+            clusters,
+            f"request.userInfo.username == 'system:serviceaccount:{self.service_account.replace('/', ':')}'",
+            # When the whole control plane is deleted, the provider first removes its pre-terminate hook.
+            f"'{self.hook}' in oldObject.metadata.?annotations.orValue({{}})",
+        ]
+        if self.remediates_itself:  # a MachineHealthCheck needs no permit
+            clauses.append("!variables.remediating")
+        return "({})".format("\n  && ".join(clauses))
+
+
+def provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
+    alike: dict[GatedDelete, list[str]] = {}
+    for each in deletes:
+        alike.setdefault(replace(each, cluster=""), []).append(each.cluster)
+    return "\n|| ".join(gate.expression(is_one_of(names, clusters)) for gate, names in alike.items())
+
+
+def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
+    """Return a CEL expression that is true if the request's cluster is in `names`.
+
+    `clusters` lists every cluster that the admission policy covers. If `names` is long and holds most of them, the
+    expression instead excludes the remaining clusters, which is shorter.
+    """
+    if len(names) > max(SPELLED_OUT, len(clusters) / 2):
+        others = sorted(set(clusters) - set(names))
+        return f"!({is_one_of(others, clusters)})" if others else "true"
+    return "variables.cluster in [{}]".format(", ".join(f"'{name}'" for name in names))
+
+
+def or_exempt(pools: Sequence[str]) -> str:
+    listed = "[{}]".format(", ".join(f"'{each}'" for each in pools))
+    return f"""\
+// Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
+|| (request.kind.kind == 'Machine' ? ['control-plane']
+  : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
+  .exists(pool, (variables.cluster + '/' + pool) in {listed})"""
+
+
+def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
+    """Return a CEL expression that matches the start of an in-place update in one of the gated control planes."""
+    kinds = {cluster: control_planes.get(cluster, "") for cluster in clusters}
+    usual = ""
+    if len(clusters) > SPELLED_OUT:
+        usual = Counter(kinds.values()).most_common(1)[0][0]
+    unusual = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != usual)
+    owner = f"{{{unusual}}}[?variables.cluster].orValue('{usual}/')" if unusual else f"'{usual}/'"
+    return f"""\
+// A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
+variables.pools.exists(pool, pool.startsWith({owner}))
+&& object.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()
+&& !oldObject.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()"""

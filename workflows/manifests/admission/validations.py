@@ -1,0 +1,58 @@
+"""The rules of the gate's admission policy, in CEL. A request is admitted only if each of them is true.
+
+Each rule begins with the requests that it is not about. docs/safety.md says what it defends against.
+"""
+
+from guards.kube.access import ROLLOUT_PERMIT
+from guards.shared.naming import (
+    GATE_CLOCK,
+    GATE_LIVE,
+    GATES_SPEC,
+)
+from workflows.manifests.admission.variables import in_time
+
+CONTROL_PLANE = """\
+// A control-plane machine needs a permit to leave etcd or to start an in-place update.
+request.operation != 'UPDATE'
+|| !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"""
+
+WORKERS = """\
+// A worker permit allows one write: it names the MachineSet's generation and the lowest replica count.
+// It is void once the Ready count changes, because Cluster API might then choose another machine.
+request.operation != 'UPDATE' || !variables.removesWorker || variables.open
+|| variables.permits.exists(p, p.generation == oldObject.metadata.generation && variables.replicas >= p.floor
+  && (!has(p.ready) || p.ready == variables.ready))"""
+
+SAME_SPEC = """\
+// A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
+!variables.becomesCurrent || variables.open
+|| params.?status.?currentSets.orValue({}).all(name,
+  !(('MachineDeployment/' + name) in variables.pools) || params.status.currentSets[name] == object.metadata.name)
+// The tie ends once it has expired itself, and so has every permit.
+|| has(params.status.currentSetsExpireAt) && variables.clock.exists(now,
+  now >= timestamp(params.status.currentSetsExpireAt) && params.status.?permits.orValue([]).all(p,
+    p.kind != 'MachineSet' || has(p.revokedAt) || has(p.expiresAt) && now >= timestamp(p.expiresAt)))"""
+
+NO_LATE_RENEWAL = {
+    "expression": f"""\
+// An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
+request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, {in_time("old")}
+  || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
+    && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))""",
+    "message": "an expired permit cannot be renewed",
+    "reason": "Invalid",
+}
+
+REMOVES_BY_DELETE = """\
+// A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
+request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
+
+PROBE = {
+    "expression": """\
+// Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
+request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
+    "messageExpression": f"'{GATE_LIVE}' + params.metadata.resourceVersion + '.{GATES_SPEC}'"
+    " + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0"
+    f" ? '{GATE_CLOCK}' + string(variables.clock[0]) + '.' : '')",
+    "reason": "Invalid",
+}

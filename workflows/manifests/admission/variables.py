@@ -1,0 +1,121 @@
+"""The CEL variables of the gate's admission policy: what a request does, when it is made, and what permits it.
+
+The API server evaluates a variable when it is first used, and a variable can refer only to earlier ones. `params` is
+the cluster's RolloutPermit. `machines.removals` names the controllers' functions that make these writes.
+"""
+
+from guards.shared.naming import (
+    ETCD_LEAVING,
+    permit_name,
+)
+from guards.shared.strict import HELD_ANNOTATION
+
+_DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+_REVISION = "machinedeployment.clusters.x-k8s.io/revision"
+_ON_DELETE = "cluster.x-k8s.io/disable-machine-create"
+
+EXPIRED = "Its permit has expired."
+NO_CLOCK = "The object has no managedFields, so the expiry of its permit cannot be checked."
+
+
+def in_time(entry: str) -> str:
+    """Return a CEL expression that is true if `entry` has no expiry, or if the request is known to precede it."""
+    return f"!has({entry}.expiresAt) || variables.clock.exists(now, now < timestamp({entry}.expiresAt))"
+
+
+REQUEST = {
+    "cluster": f"params.metadata.name.substring({len(permit_name(''))})",
+    "pools": """\
+// The object's owners, as KIND/NAME.
+(request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
+  .map(o, o.kind + '/' + o.name)""",
+    "leavesEtcd": f"""\
+// The first write by which the Talos provider removes a control-plane machine.
+request.kind.kind == 'Machine'
+&& object.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') == 'true'
+&& oldObject.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') != 'true'""",
+    "replicas": "object.spec.?replicas.orValue(0)",
+    "desired": f"object.metadata.?annotations[?'{_DESIRED_REPLICAS}'].orValue('')",
+    "removesWorker": f"""\
+// A rollout takes a MachineSet below the deployment's desired replicas; plain scaling never does.
+// The old MachineSets of an OnDelete deployment shrink only after a person has deleted a Machine.
+variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
+&& variables.replicas < oldObject.spec.?replicas.orValue(0)
+&& (!variables.desired.matches('^[0-9]{{1,10}}$') || variables.replicas < int(variables.desired))
+&& object.metadata.?annotations[?'{_ON_DELETE}'].orValue('') != 'true'""",
+    "becomesCurrent": f"""\
+// A new MachineSet, or an old one whose revision rises because its template is current again.
+request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
+  || object.metadata.?annotations[?'{_REVISION}'].orValue('')
+    != oldObject.metadata.?annotations[?'{_REVISION}'].orValue(''))""",
+    "ready": """\
+// The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
+oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
+}
+"""What the request does."""
+
+CLOCK = {
+    "stamps": """\
+// CEL has no clock, but before admission the API server stamps the managedFields entry of a write that sets a field.
+// Removing spec.replicas sets none, although Cluster API's webhook then lowers it. No entry owns the field after that.
+request.operation == 'DELETE' || request.kind.kind == 'MachineSet' && !object.metadata.?managedFields.orValue([])
+  .exists(f, f.?fieldsV1[?'f:spec'][?'f:replicas'].hasValue()) ? []
+: object.metadata.?managedFields.orValue([]).filter(f, has(f.time)).map(f, f.time)""",
+    "newStamps": """\
+// An older stamp can lie in the future, if a clock was set back. None is new if another write had the same second.
+variables.stamps.filter(t, request.operation == 'CREATE'
+  || !oldObject.metadata.?managedFields.orValue([]).exists(f, has(f.time) && f.time == t))""",
+    "clock": """\
+// The time of this request, as a list that is empty if the time is unknown.
+size(variables.stamps) == 0 ? []
+: [(size(variables.newStamps) > 0 ? variables.newStamps : variables.stamps).map(t, timestamp(t)).max()]""",
+}
+"""When the request is made."""
+
+PERMISSION = {
+    "overrides": "params.?status.?overrides.orValue({})",
+    "opened": f"""\
+// The targets of the overrides that are in effect.
+variables.overrides.filter(key, {in_time("variables.overrides[key]")})""",
+    "open": """\
+// An operator has opened the gate for the whole cluster or for this pool.
+('Cluster/' + variables.cluster) in variables.opened
+|| variables.pools.exists(pool, pool in variables.opened)""",
+    "target": "request.kind.kind + '/' + oldObject.metadata.name",
+    "updates": """\
+// When the Machine last began or ended an in-place update. At v1beta1 the conditions are below status.v1beta2.
+oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
+  .filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))""",
+    "permits": f"""\
+// Valid permits for this object, and its own override, which alone may lack a UID.
+// A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
+// A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
+(params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || {in_time("p")})
+  + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))
+  .filter(p, !has(p.revokedAt) && (!has(p.uid) || p.uid == oldObject.metadata.uid))
+  .filter(p, !variables.updates.exists(t,
+    (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at))))""",
+    "lapsed": f"""\
+// For the message of a rejection: why a permit for this object does not count.
+!params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
+  && (!has(p.generation) || p.generation == oldObject.metadata.generation)
+  && request.operation != 'DELETE' && !({in_time("p")})) ? ''
+: size(variables.clock) > 0 ? ' {EXPIRED}' : ' {NO_CLOCK}'""",
+}
+"""What the RolloutPermit allows for the request's object."""
+
+IS_HELD = f"""\
+// With protect: strict, a scale-down of this MachineDeployment needs a permit.
+[params.metadata.?annotations[?'{HELD_ANNOTATION}'].orValue('').split(',')].exists(held,
+  variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
+    .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
+OR_SCALES_DOWN = """\
+// So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
+|| variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
+&& variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
+
+REMEDIATING = """\
+// A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
+['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
+  oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
+    .exists(c, c.type == name && c.status == 'False'))"""
