@@ -231,7 +231,7 @@ def with_act(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
     Assert that this machine has not had the same action before.
     """
     before = act_on(ledger, act.uid, act.action)
-    assert before is None, f"S-5: second {act}, after {before}"
+    assert before is None, f"once-only: second {act}, after {before}"
     return replace(ledger, acts=(*ledger.acts, act))
 
 

@@ -189,8 +189,8 @@ class Remediator:
     def _fence(self, order: Order, pool: Pool) -> None:
         """Raise Withheld if the planned reboot or delete is no longer allowed.
 
-        This run must still hold the Lease, and its Workflow must still be running (safety invariants S-7 and S-12). The
-        action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
+        This run must still hold the Lease, and its Workflow must still be running (`lease-held`, `running-workflow`).
+        The action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
         `capi-rollout/hold` annotation, or a change to the Machine.
         """
         if self.session.why_not or not self.session.fence.confirm():

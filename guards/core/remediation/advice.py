@@ -43,7 +43,7 @@ class Order:
     rung: Rung
     machine: Machine
     why: str
-    """A one-line summary of the evidence that justifies the reboot or delete (safety rule S-16)."""
+    """A one-line summary of the evidence that justifies the reboot or delete (invariant `named-evidence`)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,7 +32,7 @@ def assert_before_act(order: Order, poll: Poll, answers: Round, ledger: LeaseSta
 
 
 def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: timedelta) -> bool:
-    """Return whether the snapshot or the Talos responses are too old to justify a reboot or delete (invariant S-1).
+    """Return whether the snapshot or the Talos responses are too old to show that the peers are available.
 
     The age is measured on both the pod's clock and the API server's, and the larger one counts. The pod's clock alone
     would miss time during which its host was frozen.
@@ -54,28 +54,28 @@ def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) ->
     others = [m for m in snapshot.machines if m.scope in beside and m.uid != machine.uid]
     slots = sum(pool.replicas for pool in snapshot.pools if pool.scope in beside)
     if not all(_is_well(m, answers) for m in others) or len(others) != slots - 1:
-        yield "S-1 (another machine is missing, is not confirmed available, or does not answer)"
+        yield "available-peers (another machine is missing, is not confirmed available, or does not answer)"
     if machine.scope is Scope.CONTROL_PLANE and not _keeps_quorum(machine, others, answers):
-        yield "S-2 (too few healthy etcd members would remain)"
+        yield "etcd-quorum (too few healthy etcd members would remain)"
     unsafe = {each.machine for pool in snapshot.pools for each in pool.deletions if each.unsafe}
     if action is Action.DELETE and machine.name in unsafe:
-        yield "S-2 (the provider's hook would not remove its etcd member)"
+        yield "etcd-quorum (the provider's hook would not remove its etcd member)"
     yield from _counted(machine, action, ledger, snapshot, parameters)
     if machine.foreign or machine.paused or machine.deleting_since or snapshot.cluster.uid != poll.memory.cluster_uid:
-        yield "S-6 (outside the acting scope)"
+        yield "acting-scope (outside the acting scope)"
     if not machine.uid or not machine.resource_version:
-        yield "S-9 (no UID or resourceVersion for the preconditions)"
+        yield "exact-object (no UID or resourceVersion for the preconditions)"
     own = answers.machines.get(machine.uid)
     says_well = isinstance(own, Answer) and own.ready
     if says_well or machine.ready is Ready.TRUE or machine.stale or machine.unread or machine.updating:
-        yield "S-10 (it is not confirmed down)"
+        yield "confirmed-down (it is not confirmed down)"
     if action is Action.DELETE and parameters.remediate is Remediate.REBOOT:
-        yield "S-11 (remediate is reboot)"
+        yield "allowed-action (remediate is reboot)"
     itself = own.hostname if isinstance(own, Answer) else machine.node
     if not parameters.node_name or parameters.node_name in (machine.node, itself, *machine.hostnames):
-        yield "S-14 (the node this runs on)"
+        yield "own-node (the node this runs on)"
     if not order.why:
-        yield "S-16 (no evidence named)"
+        yield "named-evidence (no evidence named)"
 
 
 def _counted(
@@ -83,18 +83,19 @@ def _counted(
 ) -> Iterator[str]:
     """Yield each safety invariant that the reboots and deletes recorded in the Lease violate.
 
-    At most `maxRemediations` actions are allowed in 24 hours (S-4). The planned action must be recorded exactly once
-    for this Machine (S-5). It must be the only action marked as about to be sent (S-8).
+    At most `maxRemediations` actions are allowed in 24 hours (`action-limit`). The planned action must be recorded
+    exactly once for this Machine (`once-only`). It must be the only action marked as about to be sent
+    (`recorded-intent`).
     """
     real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
     recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]
     if len(recent) > parameters.max_remediations:
-        yield "S-4 (more actions than maxRemediations)"
+        yield "action-limit (more actions than maxRemediations)"
     if sum(act.uid == machine.uid and act.action is action for act in real) != 1:
-        yield "S-5 (not exactly one action of this kind on this Machine)"
+        yield "once-only (not exactly one action of this kind on this Machine)"
     intents: list[RemediationRecord] = [act for act in ledger.acts if act.state is State.INTENDED]
     if [(act.uid, act.action) for act in intents] != [(machine.uid, action)]:
-        yield "S-8 (no recorded intent, or more than this one)"
+        yield "recorded-intent (no recorded intent, or more than this one)"
 
 
 def _is_well(machine: Machine, answers: Round) -> bool:

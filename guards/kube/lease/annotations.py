@@ -160,7 +160,7 @@ def _outcome(lease: Object) -> LastRun | None:
 def _once_each(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> None:
     """Raise Malformed if the Lease records two reboots, or two deletes, of the same Machine.
 
-    Remediation never repeats an action on a Machine (safety invariant S-5), so such data is invalid.
+    Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
     """
     counted = [(act.uid, act.action) for act in acts if not act.given_back]
     for act in acts:

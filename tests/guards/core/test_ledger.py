@@ -78,7 +78,7 @@ def test_remediation_record_is_dropped_once_its_machine_is_gone_and_it_no_longer
 
 def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> None:
     ledger = with_act(LeaseState(), ACT)
-    with pytest.raises(AssertionError, match="S-5"):
+    with pytest.raises(AssertionError, match="once-only"):
         with_act(ledger, replace(ACT, run="run-2"))
     assert with_act(ledger, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
 

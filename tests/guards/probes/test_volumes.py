@@ -70,14 +70,16 @@ def held(poll: Poll) -> list[Wait]:
 
 
 NEVER_READY = {"records": [record("w", "w-1", was_ready=False)], "memory": {"never_ready": {"w-1": NOON}}}
+NAMED = {"repair": True, "repair_machines": "w-1,w-2"}
+"""Two machines that are down together may hold a last copy, and go only by their names."""
 HOLDS = {
     "the next worker": ("w-1", {"w": OLD}),
     "the next control-plane machine": ("cp-1", {"cp": OLD}),
     "a broken worker": ("w-2", {"w": "old old+broken old"}),
     "a broken control-plane machine": ("cp-1", {"cp": "old+broken old old", "cp_pool": {"expendable": ("cp-1",)}}),
     "a scale-down of an up-to-date control plane": ("cp-1", {"cp": "new new new new"}),
-    "a second broken worker, which ties": ("w-2", {"w": "old+broken old+broken old"}),
-    "a second annotated and broken worker": ("w-2", {"w": "old+broken+marked old+broken+marked old"}),
+    "a second broken worker, which ties": ("w-2", {"w": "old+broken old+broken old"} | NAMED),
+    "a second annotated and broken worker": ("w-2", {"w": "old+broken+marked old+broken+marked old"} | NAMED),
     "a surplus in a pool that updates in place": ("w-1", {"w": f"{OLD} old", "w_pool": sets(4, 0, moves=True)}),
 }
 
@@ -103,7 +105,7 @@ FREE = {
     "a control-plane machine that is up to date": ("cp-1", {"w": OLD}),
     "an in-place update": ("w-1", {"w": OLD} | IN_PLACE),
     "a successor that was never Ready": ("w-1", {"w": "old+broken new new"} | NEVER_READY),
-    "a broken worker, while another is annotated": ("w-2", {"w": "old+broken+marked old+broken old"}),
+    "a broken worker, while another is annotated": ("w-2", {"w": "old+broken+marked old+broken old"} | NAMED),
 }
 
 

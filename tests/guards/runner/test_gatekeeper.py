@@ -380,3 +380,14 @@ def test_kubeadm_provider_needs_an_admission_policy_that_also_gates_machine_dele
     api = ApiServer(controlPlaneProvider=provider)
     api.policy += policy
     assert (why_not_live(api, api, api.parameters, tries=1) is None) is live
+
+
+def test_permit_that_violates_an_invariant_is_not_written_and_fails_the_run_as_a_bug(monkeypatch):
+    monkeypatch.setattr("guards.runner.gatekeeper.wanted", lambda *_: (CP1,))
+    step = Step(cp="old old+rebooting old")
+    verdict = step.after_poll()
+    assert WRITE not in step.requests
+    assert verdict.exit is Exit.BUG
+    assert [each.rule for each in verdict.causes] == ["invariant"]
+    assert "Machine cp-1" in verdict.sentence
+    assert "quorum: cp-2 is not available" in verdict.sentence

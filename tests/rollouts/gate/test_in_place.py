@@ -16,7 +16,7 @@ from guards.core.rollout.advance import advance
 from guards.core.rollout.messages.remarks import remarks
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
-from guards.runner import gatekeeper
+from guards.runner import gatekeeper, own_workflow, permit_writer
 from tests.support.core.builders import CP, NOON, WORKERS, after, down, machine, old, parameters, pool, snapshot
 from tests.support.core.updates import updated, updating
 
@@ -139,10 +139,10 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     write, journal, session = Mock(), Mock(), Mock(step=CP, why_not="")
     session.fence = Mock(lost="", confirm=lambda: alone, ledger=LeaseState())
-    monkeypatch.setattr(gatekeeper, "write_gate", write)
-    monkeypatch.setattr(gatekeeper, "is_stored", Mock(return_value=False))
+    monkeypatch.setattr(permit_writer, "write_gate", write)
+    monkeypatch.setattr(permit_writer, "is_stored", Mock(return_value=False))
     monkeypatch.setattr(gatekeeper, "try_attention", Mock())
     monkeypatch.setattr(gatekeeper, "enforcement", Mock(return_value=Mock(problem=None, no_expiry="no clock")))
-    monkeypatch.setattr(gatekeeper, "why_not_running", Mock(return_value=None))
+    monkeypatch.setattr(own_workflow, "why_not_running", Mock(return_value=None))
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON), journal, session).after_poll(poll, Verdict(None, ""))
     assert (write.call_count, journal.line.call_count) == (alone, alone)

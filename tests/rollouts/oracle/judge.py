@@ -1,7 +1,7 @@
 """A safety oracle that checks each remediation action against the simulator's true state, not the API's view.
 
-It uses which machines serve and which etcd members vote to enforce rules S-1 to S-6, and shares no code with the
-guards.
+It uses which machines serve and which etcd members vote to enforce the invariants of remediation, and shares no code
+with the guards.
 """
 
 from collections.abc import Iterator
@@ -88,17 +88,17 @@ class Judge:
         now = self.simulation.engine.seconds
         what = f"{kind} of {target.name} at {now:.0f} s"
         if target.pool.scope == "control-plane" and (votes := self._votes_without(target)):
-            yield f"S-2 {what}: etcd is left with {votes}"
+            yield f"etcd-quorum {what}: etcd is left with {votes}"
         if others := self._others_down(target, now):
-            yield f"S-1 {what}: {others} too"
+            yield f"available-peers {what}: {others} too"
         if taken := self._taken_and_not_back(target):
-            yield f"S-3 {what}: {taken} was taken by us and is not back"
+            yield f"one-at-a-time {what}: {taken} was taken by us and is not back"
         if sum(now - act.at < DAY for act in self.acts) >= self.allowed:
-            yield f"S-4 {what}: after {len(self.acts)} others, {self.allowed} allowed"
+            yield f"action-limit {what}: after {len(self.acts)} others, {self.allowed} allowed"
         if any((act.kind, act.uid) == (kind, target.uid) for act in self.acts):
-            yield f"S-5 {what}: for the second time"
+            yield f"once-only {what}: for the second time"
         if target.deleted or any(map(self.simulation.is_paused, filter(None, (target, target.owner, target.pool)))):
-            yield f"S-6 {what}: it is deleting or paused"
+            yield f"acting-scope {what}: it is deleting or paused"
 
     def _votes_without(self, target: MachineRecord) -> str:
         """Describe the etcd votes left without the target machine, if they are not a majority of all voters, dead or

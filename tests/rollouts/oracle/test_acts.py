@@ -1,4 +1,4 @@
-"""In random scenarios, remediation obeys safety rules S-1 to S-6, and a run succeeds only if the rollout is complete.
+"""In random scenarios, remediation obeys its invariants, and a run succeeds only if the rollout is complete.
 
 A failing scenario is printed as a Scene. Replay it with its log: python -m tests.rollouts.oracle "Scene(...)"
 """

@@ -98,13 +98,13 @@ def while_it_is_paused(step: Reckless) -> None:
     ("wrong", "rules"),
     [
         (quietly, []),
-        (a_vote_too_many, ["S-2"]),
-        (a_vote_that_only_the_dead_had, ["S-2"]),
-        (beside_a_dead_machine, ["S-1"]),
-        (beside_one_that_a_reboot_took, ["S-3"]),
-        (beside_an_empty_slot, ["S-1", "S-3", "S-6"]),
-        (once_too_often, ["S-5"]),
-        (while_it_is_paused, ["S-6"]),
+        (a_vote_too_many, ["etcd-quorum"]),
+        (a_vote_that_only_the_dead_had, ["etcd-quorum"]),
+        (beside_a_dead_machine, ["available-peers"]),
+        (beside_one_that_a_reboot_took, ["one-at-a-time"]),
+        (beside_an_empty_slot, ["acting-scope", "available-peers", "one-at-a-time"]),
+        (once_too_often, ["once-only"]),
+        (while_it_is_paused, ["acting-scope"]),
     ],
 )
 def test_safety_checker_detects_deliberately_unsafe_reboots_and_deletes(
@@ -118,7 +118,7 @@ def test_safety_checker_detects_deliberately_unsafe_reboots_and_deletes(
 def test_safety_checker_reports_rule_s4_when_a_run_remediates_more_often_than_allowed() -> None:
     step = Reckless(allowed=1)
     quietly(step)
-    assert step.broken == ["S-4"]
+    assert step.broken == ["action-limit"]
 
 
 def test_safety_checker_counts_a_reboot_request_as_a_remediation_even_if_it_was_lost_in_transit() -> None:

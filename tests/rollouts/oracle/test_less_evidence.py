@@ -1,5 +1,5 @@
-"""End-to-end test of safety rule S-10: hiding any single field or object from the API responses never causes more
-remediation.
+"""End-to-end test of invariant `confirmed-down`: hiding any single field or object from the API responses never causes
+more remediation.
 """
 
 from functools import cache

@@ -49,7 +49,7 @@ def test_safety_checker_flags_a_reboot_that_is_sent_although_another_machine_has
     """
     _, request = undisturbed(ACTS["worker"])[1].acted[0]
     judge, _ = ACTS["worker"].play(pause=(request, a_neighbour_dies))
-    assert [offence.split()[0] for offence in judge.offences] == ["S-1"]
+    assert [offence.split()[0] for offence in judge.offences] == ["available-peers"]
 
 
 @pytest.mark.thorough

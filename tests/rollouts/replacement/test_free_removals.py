@@ -1,4 +1,4 @@
-"""Rule 3: only a worker that never had a Node is removed without regard to checks, soak, window and approval."""
+"""Only a worker that never had a Node is removed without regard to checks, soak, window and approval."""
 
 import pytest
 

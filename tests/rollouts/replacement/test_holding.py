@@ -1,4 +1,4 @@
-"""Rule 2: if a soak time or health check is configured, an unfinished replacement blocks permits in every pool and
+"""If a soak time or health check is configured, an unfinished replacement blocks permits in every pool and
 delays the end of the run.
 """
 

@@ -1,4 +1,4 @@
-"""Rule 1: missing replacement records are inferred after an upgrade of this tool, a restore from backup, or a machine
+"""Missing replacement records are inferred after an upgrade of this tool, a restore from backup, or a machine
 removal between runs.
 """
 

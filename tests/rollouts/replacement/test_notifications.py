@@ -1,4 +1,4 @@
-"""Rule 9: a run that is blocked until an operator acts sends a notification, raises the alert and releases its place in
+"""A run that is blocked until an operator acts sends a notification, raises the alert and releases its place in
 the fleet queue.
 """
 

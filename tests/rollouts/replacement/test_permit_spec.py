@@ -1,4 +1,4 @@
-"""Rule 7: a permit is valid only for the pool spec and machine states that it was granted for, even if the controller
+"""A permit is valid only for the pool spec and machine states that it was granted for, even if the controller
 reacts faster than the run.
 """
 

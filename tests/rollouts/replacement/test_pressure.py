@@ -1,4 +1,4 @@
-"""Rule 5: an unavailable machine whose Node is Ready counts against the budget and is replaced first.
+"""An unavailable machine whose Node is Ready counts against the budget and is replaced first.
 
 Unlike a broken one, it skips no check, window or approval.
 """

@@ -1,4 +1,4 @@
-"""Rule 1: a replacement record is stored from a machine's permit or removal until the new machine has soaked and the
+"""A replacement record is stored from a machine's permit or removal until the new machine has soaked and the
 health checks are stable.
 """
 

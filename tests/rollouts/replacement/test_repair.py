@@ -1,4 +1,4 @@
-"""Rule 5: when a machine counts as broken, and how replacing it (a repair) skips the pool order, maintenance window and
+"""When a machine counts as broken, and how replacing it (a repair) skips the pool order, maintenance window and
 approval.
 """
 

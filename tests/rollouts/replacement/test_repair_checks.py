@@ -1,4 +1,4 @@
-"""Rule 5: a broken machine skips a failing check only if the check sets `skipForRepair`, passed until the machine
+"""A broken machine skips a failing check only if the check sets `skipForRepair`, passed until the machine
 failed, and all other machines are available.
 """
 

@@ -1,4 +1,4 @@
-"""Rule 4: an outdated replacement machine that has never been Ready may be removed although health checks fail.
+"""An outdated replacement machine that has never been Ready may be removed although health checks fail.
 
 No other machine may.
 """

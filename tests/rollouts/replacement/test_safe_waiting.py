@@ -1,4 +1,4 @@
-"""Rule 8: while no permit is outstanding, a harmless problem only delays the affected permits and does not fail the
+"""While no permit is outstanding, a harmless problem only delays the affected permits and does not fail the
 run.
 """
 

@@ -1,4 +1,4 @@
-"""Rule 6: no machine is removed if its replacement cannot be created, and a deadlock between workers and a
+"""No machine is removed if its replacement cannot be created, and a deadlock between workers and a
 control-plane upgrade is reported.
 """
 

@@ -1,4 +1,4 @@
-"""Rule 9: suspending the Workflow in Argo withholds and revokes permits, and resuming it does not
+"""Suspending the Workflow in Argo withholds and revokes permits, and resuming it does not
 count as an approval.
 """
 

@@ -134,23 +134,23 @@ class Stage:
         self.acts.append(Arrived(action, uid, *self.lease()))
 
     def violations(self) -> list[str]:
-        """Return the violated remediation safety invariants (S-2, S-4 to S-8), based on the requests that the servers
+        """Return the violated remediation safety invariants, based on the requests that the servers
         received.
         """
         world, found = self.bench.simulation, []
         for act in self.acts:
             if sum((one.action, one.uid) == (act.action, act.uid) for one in self.acts) > 1:
-                found.append(f"S-5: more than one {act.action} of {act.uid} was sent")
+                found.append(f"once-only: more than one {act.action} of {act.uid} was sent")
             if not any((each.action, each.uid) == (act.action, act.uid) for each in act.on_record):
-                found.append(f"S-8: {act.action} of {act.uid} was sent without an intent on record")
+                found.append(f"recorded-intent: {act.action} of {act.uid} was sent without an intent on record")
             if not act.holder.endswith(f"/{UID}"):
-                found.append(f"S-7: {act.action} of {act.uid} was sent while {act.holder!r} held the Lease")
+                found.append(f"lease-held: {act.action} of {act.uid} was sent while {act.holder!r} held the Lease")
             if act.uid != world.uid("Machine", NEW[self.step]):
-                found.append(f"S-6: {act.action} of {act.uid}, which does not hang")
+                found.append(f"acting-scope: {act.action} of {act.uid}, which does not hang")
         if len(self.acts) > 2:
-            found.append(f"S-4: {len(self.acts)} acts, maxRemediations is 2")
+            found.append(f"action-limit: {len(self.acts)} acts, maxRemediations is 2")
         if world.etcd_quorum_lost:
-            found.append("S-2: etcd lost its quorum")
+            found.append("etcd-quorum: etcd lost its quorum")
         return found
 
     def _write_kubeconfig(self) -> None:

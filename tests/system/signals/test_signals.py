@@ -124,11 +124,11 @@ def test_safety_checker_of_the_test_suite_reports_each_kind_of_forbidden_reboot(
     good = Arrived("reboot", uid, f"argo/run/{UID}", (act,))
     other = replace(act, uid="another")
     for rule, books in {
-        "S-4": [good] * 3,
-        "S-5": [good, good],
-        "S-6": [replace(good, uid="another", on_record=(other,))],
-        "S-7": [replace(good, holder="argo/another/run")],
-        "S-8": [replace(good, on_record=())],
+        "action-limit": [good] * 3,
+        "once-only": [good, good],
+        "acting-scope": [replace(good, uid="another", on_record=(other,))],
+        "lease-held": [replace(good, holder="argo/another/run")],
+        "recorded-intent": [replace(good, on_record=())],
     }.items():
         stage.acts = books
         assert any(found.startswith(rule) for found in stage.violations()), rule

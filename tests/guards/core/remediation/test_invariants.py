@@ -40,7 +40,7 @@ def broken(
     try:
         assert_before_act(order, Poll(facts.snapshot, facts.memory, facts.parameters), facts.answers, ledger)
     except Violated as error:
-        return set(re.findall(r"S-\d+", str(error)))
+        return set(re.findall(r"([a-z-]+) \(", str(error)))
     return set()
 
 
@@ -52,7 +52,7 @@ def test_final_safety_check_passes_for_a_reboot_or_delete_that_meets_all_conditi
     assert broken(stuck(scope, action), action) == set()  # type: ignore[arg-type]
 
 
-@pytest.mark.parametrize(("action", "violated"), [(Action.REBOOT, set()), (Action.DELETE, {"S-2"})])
+@pytest.mark.parametrize(("action", "violated"), [(Action.REBOOT, set()), (Action.DELETE, {"etcd-quorum"})])
 def test_deleting_a_control_plane_machine_requires_providers_etcd_hook_but_rebooting_does_not(
     action: Action, violated: set[str]
 ) -> None:
@@ -63,24 +63,24 @@ def test_deleting_a_control_plane_machine_requires_providers_etcd_hook_but_reboo
 
 
 ABOUT_THE_MACHINE: dict[str, tuple[Callable[[Stuck], Stuck], str]] = {
-    "one is not Ready": (lambda f: f.with_machine(1, ready=Ready.FALSE), "S-1"),
-    "one is stale": (lambda f: f.with_machine(1, stale=True), "S-1"),
-    "one is unread": (lambda f: f.with_machine(2, unread=True), "S-1"),
-    "one deletes": (lambda f: f.with_machine(1, deleting_since=NOON), "S-1"),
-    "one updates": (lambda f: f.with_machine(1, updating="kubelet"), "S-1"),
-    "one lacks a condition": (lambda f: f.with_machine(1, unmet=("StorageSettled",)), "S-1"),
-    "one is nobody's": (lambda f: f.with_machine(1, foreign="has no owner"), "S-1"),
-    "one is silent": (lambda f: f.with_answer(2, SILENT), "S-1"),
-    "one was not asked": (lambda f: f.with_answer(2, None), "S-1"),
-    "nobody's": (lambda f: f.with_machine(0, foreign="has no owner"), "S-6"),
-    "paused": (lambda f: f.with_machine(0, paused=True), "S-6"),
-    "deleting": (lambda f: f.with_machine(0, deleting_since=NOON), "S-6"),
-    "no UID": (lambda f: f.with_machine(0, uid=""), "S-9"),
-    "no resourceVersion": (lambda f: f.with_machine(0, resource_version=""), "S-9"),
-    "Ready": (lambda f: f.with_machine(0, ready=Ready.TRUE), "S-10"),
-    "stale": (lambda f: f.with_machine(0, stale=True), "S-10"),
-    "unread": (lambda f: f.with_machine(0, unread=True), "S-10"),
-    "updating": (lambda f: f.with_machine(0, updating="kubelet"), "S-10"),
+    "one is not Ready": (lambda f: f.with_machine(1, ready=Ready.FALSE), "available-peers"),
+    "one is stale": (lambda f: f.with_machine(1, stale=True), "available-peers"),
+    "one is unread": (lambda f: f.with_machine(2, unread=True), "available-peers"),
+    "one deletes": (lambda f: f.with_machine(1, deleting_since=NOON), "available-peers"),
+    "one updates": (lambda f: f.with_machine(1, updating="kubelet"), "available-peers"),
+    "one lacks a condition": (lambda f: f.with_machine(1, unmet=("StorageSettled",)), "available-peers"),
+    "one is nobody's": (lambda f: f.with_machine(1, foreign="has no owner"), "available-peers"),
+    "one is silent": (lambda f: f.with_answer(2, SILENT), "available-peers"),
+    "one was not asked": (lambda f: f.with_answer(2, None), "available-peers"),
+    "nobody's": (lambda f: f.with_machine(0, foreign="has no owner"), "acting-scope"),
+    "paused": (lambda f: f.with_machine(0, paused=True), "acting-scope"),
+    "deleting": (lambda f: f.with_machine(0, deleting_since=NOON), "acting-scope"),
+    "no UID": (lambda f: f.with_machine(0, uid=""), "exact-object"),
+    "no resourceVersion": (lambda f: f.with_machine(0, resource_version=""), "exact-object"),
+    "Ready": (lambda f: f.with_machine(0, ready=Ready.TRUE), "confirmed-down"),
+    "stale": (lambda f: f.with_machine(0, stale=True), "confirmed-down"),
+    "unread": (lambda f: f.with_machine(0, unread=True), "confirmed-down"),
+    "updating": (lambda f: f.with_machine(0, updating="kubelet"), "confirmed-down"),
 }
 
 
@@ -94,27 +94,27 @@ def test_safety_check_just_before_a_reboot_names_the_invariant_that_the_reboot_w
 
 def test_error_for_a_violated_safety_invariant_names_the_remediation_action_and_the_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT).with_machine(0, paused=True)
-    assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate S-6")
+    assert facts.violated(rung(Action.REBOOT)).startswith("reboot of Machine w-1 would violate acting-scope")
 
 
 def test_final_safety_check_forbids_a_reboot_if_the_cluster_was_recreated_under_the_same_name() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
-    assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"S-6"}
+    assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"acting-scope"}
 
 
 @pytest.mark.thorough
 def test_safety_invariants_forbid_remediation_that_is_disabled_unjustified_or_aimed_at_the_pods_own_node() -> None:
-    assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"S-11"}
+    assert broken(stuck(WORKERS, Action.DELETE, remediate="reboot"), Action.DELETE) == {"allowed-action"}
     assert broken(stuck(WORKERS, Action.REBOOT, remediate="reboot")) == set()
-    assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"S-14"}
-    assert broken(stuck(WORKERS, Action.REBOOT, nodeName="")) == {"S-14"}
-    assert broken(stuck(WORKERS, Action.REBOOT), why="") == {"S-16"}
+    assert broken(stuck(WORKERS, Action.REBOOT, nodeName="node-w-1")) == {"own-node"}
+    assert broken(stuck(WORKERS, Action.REBOOT, nodeName="")) == {"own-node"}
+    assert broken(stuck(WORKERS, Action.REBOOT), why="") == {"named-evidence"}
 
 
 def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_missing() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     pools = tuple(replace(pool, replicas=4) for pool in facts.snapshot.pools)
-    assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools))) == {"S-1"}
+    assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools))) == {"available-peers"}
 
 
 # remediation records
@@ -123,20 +123,22 @@ def test_final_safety_check_forbids_a_reboot_if_another_machine_of_the_pool_is_m
 def test_safety_check_before_a_reboot_fails_unless_the_lease_lists_it_as_the_only_planned_action() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     mine, other = act(facts, Action.REBOOT), act(facts, Action.REBOOT, uid="uid-w-9")
-    assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"S-8"}
-    assert broken(facts, acts=(mine, other)) == {"S-8"}
-    assert broken(facts, acts=(other,)) == {"S-5", "S-8"}
-    assert broken(facts, acts=(act(facts, Action.DELETE),)) == {"S-5", "S-8"}
+    assert broken(facts, acts=(replace(mine, state=State.SENT),)) == {"recorded-intent"}
+    assert broken(facts, acts=(mine, other)) == {"recorded-intent"}
+    assert broken(facts, acts=(other,)) == {"once-only", "recorded-intent"}
+    assert broken(facts, acts=(act(facts, Action.DELETE),)) == {"once-only", "recorded-intent"}
 
 
 def test_same_action_is_never_repeated_on_a_machine() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
     last_year = act(facts, Action.REBOOT, at=after(-365 * 86400), state=State.UNPROVEN)
-    assert broken(facts, acts=(last_year, act(facts, Action.REBOOT))) == {"S-5"}
+    assert broken(facts, acts=(last_year, act(facts, Action.REBOOT))) == {"once-only"}
     refused = replace(last_year, state=State.REFUSED)
     assert broken(facts, acts=(refused, act(facts, Action.REBOOT))) == set(), "Talos has refused it: nothing was done"
     refused = replace(refused, action=Action.DELETE)
-    assert broken(facts, Action.DELETE, acts=(refused, act(facts, Action.DELETE))) == {"S-5"}, "a delete is sent once"
+    assert broken(facts, Action.DELETE, acts=(refused, act(facts, Action.DELETE))) == {"once-only"}, (
+        "a delete is sent once"
+    )
 
 
 @pytest.mark.parametrize(("hours", "allowed"), [(23.9, False), (24, True), (30, True)])
@@ -147,7 +149,7 @@ def test_remediation_limit_counts_the_planned_action_and_all_actions_of_the_last
     before = [act(facts, Action.REBOOT, uid=f"uid-{n}", at=NOON, state=State.PROVEN) for n in range(2)]
     old = act(facts, Action.DELETE, uid="uid-old", at=NOON - timedelta(hours=hours), state=State.PROVEN)
     assert broken(facts, acts=(*before, act(facts, Action.REBOOT))) == set()
-    assert broken(facts, acts=(old, *before, act(facts, Action.REBOOT))) == (set() if allowed else {"S-4"})
+    assert broken(facts, acts=(old, *before, act(facts, Action.REBOOT))) == (set() if allowed else {"action-limit"})
 
 
 # etcd, by counting votes
@@ -200,7 +202,7 @@ def test_etcd_quorum_check_allows_remediating_a_machine_if_the_other_two_are_hea
     ],
 )
 def test_quorum_invariant_is_violated_by_a_stale_or_learner_or_unreachable_etcd_member(facts: Stuck) -> None:
-    assert broken(facts) == {"S-2"}
+    assert broken(facts) == {"etcd-quorum"}
 
 
 def test_remediation_in_a_control_plane_of_five_is_forbidden_if_etcd_lists_an_unknown_sixth_member() -> None:
@@ -210,7 +212,7 @@ def test_remediation_in_a_control_plane_of_five_is_forbidden_if_etcd_lists_an_un
     facts, more = stuck(CP, Action.REBOOT), tuple(machine(f"cp-{n}") for n in (4, 5))
     pools = tuple(replace(pool, replicas=5) if pool.scope is CP else pool for pool in facts.snapshot.pools)
     facts = replace(facts, snapshot=replace(facts.snapshot, machines=(*facts.snapshot.machines, *more), pools=pools))
-    for listed, violated in ((range(100, 105), set()), (range(100, 106), {"S-2"})):
+    for listed, violated in ((range(100, 105), set()), (range(100, 106), {"etcd-quorum"})):
         members = tuple(Member(id, f"node-{id}", False, ()) for id in listed)
         for number in range(1, 5):
             facts = facts.with_answer(number, facts.answers.machines["uid-cp-2"])
@@ -225,4 +227,4 @@ def test_remediating_a_control_plane_machine_requires_two_other_etcd_members_to_
     facts = seen(101, own=(101,))
     machines = tuple(m for m in facts.snapshot.machines if m.name != "cp-3")
     pools = tuple(replace(pool, replicas=2) if pool.scope is CP else pool for pool in facts.snapshot.pools)
-    assert broken(replace(facts, snapshot=replace(facts.snapshot, machines=machines, pools=pools))) == {"S-2"}
+    assert broken(replace(facts, snapshot=replace(facts.snapshot, machines=machines, pools=pools))) == {"etcd-quorum"}

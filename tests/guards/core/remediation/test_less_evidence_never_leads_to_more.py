@@ -1,5 +1,5 @@
-"""Property tests of safety rule S-10: missing observations never allow more remediation, and the remediation rules
-agree with the final safety invariants.
+"""Property tests of invariant `confirmed-down`: missing observations never allow more remediation, and the remediation
+rules agree with the final safety invariants.
 
 A failing example prints its scenario and how to reproduce it with Hypothesis.
 """

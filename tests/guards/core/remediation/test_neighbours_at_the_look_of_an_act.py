@@ -62,7 +62,7 @@ def test_remediating_a_stuck_machine_is_blocked_unless_the_other_machines_are_kn
     """
     well, now = at_the_look(scope, action, number, **changes)
     assert now.against(rung(action), well.memory) & {"R-others", "R-updating", "R-deleting"}
-    assert "S-1" in now.violated(rung(action), well.memory)
+    assert "available-peers" in now.violated(rung(action), well.memory)
     assert now.order() is None
 
 
@@ -93,7 +93,7 @@ def test_remediation_is_blocked_while_another_machine_of_the_pool_is_missing_or_
     for machines in (gone, (*gone, new), (*gone, new, old), (*well.snapshot.machines, new)):
         now = replace(well, snapshot=replace(well.snapshot, machines=machines))
         assert now.against(rung(action), well.memory)
-        assert "S-1" in now.violated(rung(action), well.memory)
+        assert "available-peers" in now.violated(rung(action), well.memory)
 
 
 @EACH
@@ -125,7 +125,7 @@ def test_down_control_plane_machine_always_blocks_remediating_a_worker(
     ill = tuple(replace(m, **changes) if m is others[0] else m for m in well.snapshot.machines)  # type: ignore[arg-type]
     now = replace(well, snapshot=replace(well.snapshot, machines=ill))
     assert (now.order() is None) is forbids
-    assert ("S-1" in now.violated(rung(action), well.memory)) is forbids
+    assert ("available-peers" in now.violated(rung(action), well.memory)) is forbids
 
 
 @EACH
@@ -136,7 +136,7 @@ def test_remediation_is_blocked_while_another_machine_is_still_within_min_ready_
     """
     now = stuck(Scope.WORKERS, action).with_machine(1, available=Ready.FALSE)
     assert "R-others" in now.against(rung(action))
-    assert "S-1" in now.violated(rung(action))
+    assert "available-peers" in now.violated(rung(action))
     assert now.order() is None
 
 
@@ -153,7 +153,7 @@ def test_machine_is_not_remediated_while_talos_is_upgrading_or_shutting_down_ano
     said = replace(answer(well.others[0], after(-7200)), stage=stage)
     now = well.with_answer(1, said)
     assert "R-stage" in now.against(rung(action))
-    assert "S-1" in now.violated(rung(action))
+    assert "available-peers" in now.violated(rung(action))
     assert now.order() is None
 
 
@@ -169,5 +169,5 @@ def test_machine_that_talos_reports_ready_is_not_remediated(scope: Scope, action
     assert isinstance(said, Answer)
     now = well.with_answer(0, replace(said, ready=True))
     assert "R-sight" in now.against(rung(action))
-    assert "S-10" in now.violated(rung(action))
+    assert "confirmed-down" in now.violated(rung(action))
     assert now.order() is None

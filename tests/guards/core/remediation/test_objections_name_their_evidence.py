@@ -1,4 +1,4 @@
-"""Each reason for withholding remediation names the rule, the object and what was observed (safety rule S-16)."""
+"""Each reason for withholding remediation names the rule, the object and what was observed (`named-evidence`)."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -183,7 +183,7 @@ def test_ready_peer_in_talos_booting_stage_does_not_block_remediation() -> None:
 
 
 def test_another_machine_with_available_false_blocks_rebooting_a_worker_but_not_a_control_plane_machine() -> None:
-    assert "S-1 " in worker().with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT))
+    assert "available-peers " in worker().with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT))
     assert stuck(CP, Action.REBOOT).with_machine(1, available=Ready.FALSE).violated(rung(Action.REBOOT)) == ""
 
 
@@ -193,11 +193,11 @@ def test_unavailable_workers_forbid_a_control_plane_reboot_only_under_a_cluster_
 ) -> None:
     asked = parameters(maxRemediations="3", nodeName="management-1", budgetScope=budget)
     facts = replace(stuck(CP, Action.REBOOT), parameters=asked)
-    assert ("S-1 " in facts.violated(rung(Action.REBOOT))) is (budget == "cluster")
+    assert ("available-peers " in facts.violated(rung(Action.REBOOT))) is (budget == "cluster")
 
 
 def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_ready() -> None:
-    assert "S-10" in told(worker(), 0, ready=True).violated(rung(Action.REBOOT))
+    assert "confirmed-down" in told(worker(), 0, ready=True).violated(rung(Action.REBOOT))
 
 
 def test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:

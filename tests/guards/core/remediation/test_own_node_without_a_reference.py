@@ -21,7 +21,7 @@ def test_run_does_not_remediate_the_machine_that_hosts_its_own_pod_even_if_the_n
     world = replace(world, parameters=world.parameters.model_copy(update={"node_name": ours}))
     assert world.order() is None
     assert world.against(rung(action)) == {"R-own-node"}
-    assert "S-14" in world.violated(rung(action))
+    assert "own-node" in world.violated(rung(action))
 
 
 def test_remediation_spares_the_machine_it_runs_on_even_if_only_the_hostname_identifies_it() -> None:
@@ -29,4 +29,4 @@ def test_remediation_spares_the_machine_it_runs_on_even_if_only_the_hostname_ide
     world = stuck(Scope.WORKERS, Action.DELETE, nodeName="node-w-1")
     world = world.with_machine(0, node="", hostnames=("node-w-1",)).with_answer(0, silent)
     assert "R-own-node" in world.against(rung(Action.DELETE))
-    assert "S-14" in world.violated(rung(Action.DELETE))
+    assert "own-node" in world.violated(rung(Action.DELETE))

@@ -60,10 +60,10 @@ def around_the_acts(step: str, *, heals: bool) -> list[int]:
 
 def assert_safe(bench: Bench, ending: Result) -> None:
     world = bench.simulation
-    assert all(len(instants) <= 1 for instants in world.reboots.values()), "S-5: rebooted twice"
-    assert len(set(world.deletes_by_api)) == len(world.deletes_by_api), "S-5: deleted twice"
-    assert bench.reboots + bench.deletes <= 2, "S-4: more actions than maxRemediations"
-    assert not world.etcd_quorum_lost, "S-2"
+    assert all(len(instants) <= 1 for instants in world.reboots.values()), "once-only: rebooted twice"
+    assert len(set(world.deletes_by_api)) == len(world.deletes_by_api), "once-only: deleted twice"
+    assert bench.reboots + bench.deletes <= 2, "action-limit: more actions than maxRemediations"
+    assert not world.etcd_quorum_lost, "etcd-quorum"
     assert ending.exit in ENDS
     if ending.exit is not Exit.DONE:
         assert "not repeated" in ending.sentence or "maxRemediations" in ending.sentence, ending.sentence

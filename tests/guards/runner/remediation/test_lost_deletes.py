@@ -65,7 +65,7 @@ def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
 
 @pytest.mark.thorough
 def test_machine_delete_that_the_api_server_refused_is_not_sent_again() -> None:
-    """Check that a delete, once sent, counts as the machine's only one, even if the API server refuses it (S-5)."""
+    """Check that a delete, once sent, counts as the machine's only one, even if the API server refuses it."""
     bench = hanging()
     door = Lossy(bench, Conflict("the resourceVersion in the precondition"), done=False)
     ending = run(bench, door)

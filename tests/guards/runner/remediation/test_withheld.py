@@ -156,7 +156,7 @@ def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_chec
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def violated(*_: object) -> None:
-        raise Violated("reboot would violate S-2")
+        raise Violated("reboot would violate etcd-quorum")
 
     monkeypatch.setattr("guards.runner.remediator.assert_before_act", violated)
     bench = bench_of("workers", heals=True)

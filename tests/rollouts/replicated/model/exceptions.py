@@ -1,14 +1,14 @@
-"""The safety model's exceptions (its rules 3, 4 and 5), which allow removing a machine although a
+"""The safety model's exceptions, which allow removing a machine although a
 health check fails.
 """
 
 from tests.rollouts.replicated.model.facts import CHECK_INTERVAL, EVIDENCE_AGE, ROUNDING, History, Machine, State
 from tests.rollouts.replicated.model.replacements import Replacement
 
-NEVER_HAD_NODE = "rule 3: never had a Node"
-NEVER_READY = "rule 4: outdated successor that was never Ready"
+NEVER_HAD_NODE = "never had a Node"
+NEVER_READY = "outdated successor that was never Ready"
 EMPTY = "a repair run removes an empty worker"
-SKIP_FOR_REPAIR = "rule 5: skipForRepair"
+SKIP_FOR_REPAIR = "skipForRepair"
 RETRY = "the operator has named an outdated successor"
 
 

@@ -2,11 +2,11 @@
 
 | Kind | Meaning |
 |---|---|
-| early-success | a run reports a completed rollout while a replacement is open (rule 2) |
-| needless-failure | a run fails without a stop, a commit, an exceeded budget, a failed hook or an obstacle (rule 8) |
+| early-success | a run reports a completed rollout while a replacement is open |
+| needless-failure | a run fails without a stop, a commit, an exceeded budget, a failed hook or an obstacle |
 | unfinished | the rollout does not converge, although the operator did all that the output said |
-| silent | something needs a person, and nobody is told within an hour (rule 9) |
-| no-reminder | a run that keeps waiting for a person sends nothing for a day (rule 9) |
+| silent | something needs a person, and nobody is told within an hour |
+| no-reminder | a run that keeps waiting for a person sends nothing for a day |
 | crash | a step, a command or the simulation raises an exception |
 """
 

@@ -105,7 +105,7 @@ class Review:
             yield "repair-order", f"{_list(first)} goes first"
 
     def _is_empty(self, machine: Machine, state: State) -> bool:
-        """Rule 4 of a replacement also covers the control plane: a successor that was never Ready holds no data."""
+        """Also in the control plane, a successor that was never Ready holds no data."""
         unused = machine.outdated and not machine.was_ready and is_successor(machine, self.replacements)
         return state.is_empty(machine.name) or unused
 

@@ -1,4 +1,4 @@
-"""Derive from a cluster's history when each machine replacement began and ended (rule 1 of the safety model).
+"""Derive from a cluster's history when each machine replacement began and ended.
 
 A replacement ends here at the earliest time that the model allows, so a gate that waits longer is never at fault.
 """

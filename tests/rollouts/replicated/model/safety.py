@@ -6,13 +6,13 @@
 | during-rebuild | a complete copy while another copy of that volume is missing or being rebuilt |
 | failing-check | any other machine while the check fails |
 | several-at-once | more hosts of one volume in one write than the budget allows |
-| overlap | a machine while as many replacements are open as the budget allows (rule 2) |
+| overlap | a machine while as many replacements are open as the budget allows |
 | etcd-overlap | a control-plane machine while as many of its replacements are open as etcd tolerates |
 | outside-window | a machine that is not broken while no maintenance window is open |
-| no-successor | a machine whose successor cannot be created (rule 6) |
-| other-spec | a worker for a spec that was committed while the permit was in effect (rule 7) |
-| spec-race | a worker for a spec that was committed after the run's last read, before the permit took effect (rule 7) |
-| halted | a machine after Suspend or `argo stop` (rule 9) |
+| no-successor | a machine whose successor cannot be created |
+| other-spec | a worker for a spec that was committed while the permit was in effect |
+| spec-race | a worker for a spec that was committed after the run's last read, before the permit took effect |
+| halted | a machine after Suspend or `argo stop` |
 """
 
 from collections.abc import Iterator
@@ -35,9 +35,9 @@ from tests.rollouts.replicated.model.replacements import UNSEEN_STEP, Replacemen
 
 TOO_RECENT = "too recent to be known"
 ORDER_CHANGED = "the deletion order had just changed"
-BROKEN_MEMBER = "rule 5: a worker's record does not hold a broken control-plane member"
+BROKEN_MEMBER = "a worker's record does not hold a broken control-plane member"
 COSTS_NOTHING = "without a soak, check or hook, removing an unavailable or surplus machine costs no budget"
-WAITS_FOR_VERSION = "rule 6: the worker's slot waits for the control-plane version"
+WAITS_FOR_VERSION = "the worker's slot waits for the control-plane version"
 
 
 def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
@@ -178,7 +178,7 @@ class Review:
         closed = self.history.closed_times(self.event.at)
         if closed and all(each.start <= self.event.at < each.end - ROUNDING for each in closed):
             broken = any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine))
-            excuse = "rule 5: a broken machine" if broken else self._exception(machine)
+            excuse = "a broken machine" if broken else self._exception(machine)
             yield "outside-window", "no window is open", excuse
 
     def _successor(self, machine: Machine) -> Iterator[tuple[str, str, str]]:

@@ -113,7 +113,7 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
         excuse = _reason_to_ask(state.machines[name], state, replacements)
         prepared = [each for each in history.hook_calls if (each.phase, each.machine) == (BEFORE, name) and each.ok]
         if not excuse and "[hook]" in action.message and len(prepared) > HOOK_REPEATS:
-            excuse = "rule 5: beforeMachine was repeated twice"
+            excuse = "beforeMachine was repeated twice"
         yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
     if action.closed or action.dropped_hooks:
         last = {call.machine: call.ok for call in history.hook_calls if call.ended <= action.at}

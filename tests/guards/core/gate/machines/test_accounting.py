@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.machines import accounting
+from guards.core.gate.machines import accounting, attribution
 from guards.core.permits import Gate
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll, override, permit, pool_of, sets, with_gate
@@ -149,7 +149,7 @@ ACCOUNTS = {
 @pytest.mark.parametrize(("entry", "name", "state", "expected"), **cases(ACCOUNTS))
 def test_machine_removal_counts_as_permitted_only_if_the_permit_covers_that_machine(entry, name, state, expected):
     poll = make_poll(**state)
-    assert accounting.accounts_for(entry, machine_of(poll, name), poll.snapshot) is expected
+    assert attribution.accounts_for(entry, machine_of(poll, name), poll.snapshot) is expected
 
 
 HAS_PERMIT = {
@@ -164,7 +164,7 @@ HAS_PERMIT = {
 @pytest.mark.parametrize(("state", "names"), **cases(HAS_PERMIT))
 def test_machine_has_a_permit_only_if_a_run_granted_it_and_it_has_not_expired(state, names):
     poll = make_poll(**state)
-    assert [m.name for m in poll.snapshot.machines if accounting.has_permit(poll, m)] == names
+    assert [m.name for m in poll.snapshot.machines if attribution.has_permit(poll, m)] == names
 
 
 UNPERMITTED = {
@@ -183,7 +183,7 @@ UNPERMITTED = {
 
 @pytest.mark.parametrize(("state", "names"), **cases(UNPERMITTED))
 def test_machine_removals_without_permit_are_detected(state, names):
-    assert [m.name for m in accounting.unpermitted(make_poll(**state).snapshot)] == names
+    assert [m.name for m in attribution.unpermitted(make_poll(**state).snapshot)] == names
 
 
 @pytest.mark.parametrize(
@@ -192,4 +192,4 @@ def test_machine_removals_without_permit_are_detected(state, names):
 )
 def test_in_place_update_of_a_control_plane_machine_is_reported_if_it_has_no_permit(state, names):
     poll = make_poll(cp="updating old old", w="updating old old", **state)
-    assert [m.name for m in accounting.unpermitted_updates(poll.snapshot)] == names
+    assert [m.name for m in attribution.unpermitted_updates(poll.snapshot)] == names

@@ -148,3 +148,10 @@ def test_held_scale_down_is_predicted_as_the_controllers_first_write(states, rep
     poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
     seen = removals(poll, pool_of(poll, "w"))
     assert [(r.permit.name, r.permit.floor, " ".join(m.name for m in r.machines), r.loss) for r in seen] == expected
+
+
+def test_keys_of_a_removal_and_its_pool_are_those_that_earlier_releases_stored_in_a_wait():
+    poll = make_poll(w="old old old")
+    pool = pool_of(poll, "w")
+    assert pool.reference == "MachineDeployment w"
+    assert [each.key for each in removals(poll, pool)] == ["w-1"]
