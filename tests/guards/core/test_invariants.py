@@ -1,0 +1,485 @@
+"""The second check, tested against "The invariants" in docs/safety.md. Each test's name begins with its invariant.
+
+Every pool has three replicas unless a test changes that. `CP_1` and `WORKER` each take one machine.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.invariants import violations
+from guards.core.permits import MACHINE, MACHINE_SET, Permit
+from guards.shared.check_specs import encode
+from tests.support.core.builders import after
+from tests.support.gate.builders import check
+from tests.support.gate.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, record, sets
+
+CP_1, WORKER, OTHER_POOL = permit("cp-1"), permit("w-old", 2), permit("x-old", 2)
+NOT_UP = ["rebooting", "broken", "off", "degraded", "unmet", "hostless", "stale", "deleting", "leaving", "updating"]
+DOWN = ["rebooting", "broken", "off", "degraded", "hostless", "nodeless"]
+"""The states of a machine that is not up, and that its MachineSet deletes before one that is."""
+UNUSED = {"departed": "", "departed_at": None, "gone_at": None}
+"""The fields of a record whose permit has not been used yet."""
+
+
+def violated(new: Permit, *, permits=(), **description) -> set[str]:
+    """Return the invariants that `new` violates beside `permits`, in the cluster that `make_poll` builds."""
+    poll = make_poll(permits=permits, **description)
+    gate = replace(poll.snapshot.gate, permits=(*permits, new))
+    return {each.invariant for each in violations(poll.snapshot, poll.parameters, gate, new)}
+
+
+@pytest.mark.parametrize("new", [permit("cp-9"), permit("w-gone", 2), permit("cp-1", uid="uid-of-a-namesake")], ids=str)
+def test_target_of_a_permit_must_exist(new) -> None:
+    assert violated(new, cp=OLD, w=OLD) == {"target"}
+
+
+def test_target_of_a_permit_must_belong_to_a_pool() -> None:
+    assert violated(CP_1, cp="old+orphaned old old") == {"target"}
+
+
+# quorum
+
+
+@pytest.mark.parametrize("size", [1, 3, 5])
+def test_quorum_allows_one_machine_of_a_complete_and_healthy_control_plane(size) -> None:
+    assert violated(CP_1, cp="old " * size, cp_pool={"replicas": size}) == set()
+
+
+@pytest.mark.parametrize("state", NOT_UP)
+@pytest.mark.parametrize("own", ["old", "old+broken"])
+def test_quorum_needs_every_other_machine_up(own, state) -> None:
+    assert "quorum" in violated(CP_1, cp=f"{own} new+{state} old")
+
+
+@pytest.mark.parametrize("state", DOWN)
+def test_quorum_lets_the_only_machine_that_is_down_go(state) -> None:
+    assert violated(CP_1, cp=f"old+{state} old old") == set()
+
+
+@pytest.mark.parametrize("own", ["old", "old+broken"])
+def test_quorum_needs_all_replicas(own) -> None:
+    assert "quorum" in violated(CP_1, cp=f"{own} old")
+
+
+def test_quorum_counts_a_surplus_machine_as_another_machine() -> None:
+    assert violated(CP_1, cp="old old old new") == set()
+    assert "quorum" in violated(CP_1, cp="old old old new+rebooting")
+
+
+def test_quorum_counts_a_control_plane_machine_that_has_no_owner() -> None:
+    assert "quorum" in violated(CP_1, cp="old old old new+orphaned+broken")
+
+
+@pytest.mark.parametrize(
+    "other",
+    **cases({
+        "unused": permit("cp-2"),
+        "expired, but not revoked": permit("cp-2", expires_at=after(-600)),
+        "just revoked": permit("cp-2", revoked=0),
+        "revoked almost 34 s ago": permit("cp-2", revoked=33.9),
+    }),
+)  # fmt: skip
+def test_quorum_forbids_a_second_usable_permit(other) -> None:
+    assert "quorum" in violated(CP_1, cp=OLD, permits=[other])
+
+
+@pytest.mark.parametrize(
+    "other",
+    **cases({
+        "revoked just over 34 s ago": permit("cp-2", revoked=34.1),
+        "its machine is gone": permit("cp-0"),
+        "for an earlier machine of that name": permit("cp-2", uid="uid-of-a-namesake"),
+        "for the same machine": permit("cp-1", revoked=1),
+    }),
+)  # fmt: skip
+def test_quorum_ignores_a_permit_that_can_remove_no_other_machine(other) -> None:
+    assert violated(CP_1, cp=OLD, permits=[other]) == set()
+
+
+@pytest.mark.parametrize(("ahead", "expected"), [(0, {"quorum"}), (20, set())])
+def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expected) -> None:
+    poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=20), CP_1])
+    snapshot = replace(poll.snapshot, server_ahead=after(ahead) - after(0))
+    found = violations(snapshot, poll.parameters, snapshot.gate, CP_1)
+    assert {each.invariant for each in found} - {"budget"} == expected
+
+
+@pytest.mark.parametrize("uid", ["", "uid-cp-2"])
+def test_quorum_counts_an_override_for_another_machine_as_a_permit(uid) -> None:
+    assert "quorum" in violated(CP_1, cp=OLD, overrides=[override(MACHINE, "cp-2", uid=uid)])
+
+
+def test_quorum_ignores_an_override_for_the_same_machine() -> None:
+    assert violated(CP_1, cp=OLD, overrides=[override(MACHINE, "cp-1")]) == set()
+
+
+def test_quorum_is_not_relaxed_by_a_larger_budget() -> None:
+    five = {"cp_pool": {"replicas": 5}, "maxConcurrentUnavailable": 2}
+    assert violated(CP_1, cp="old old+broken old old old", **five) == {"quorum"}
+    assert violated(CP_1, cp="old old old old old", permits=[permit("cp-2")], **five) == {"quorum"}
+
+
+def test_quorum_is_not_relaxed_by_a_repair_run() -> None:
+    assert violated(CP_1, cp="old+broken old+broken old", repair=True, repairMachines="cp-1") == {"quorum"}
+
+
+def test_quorum_does_not_depend_on_the_workers() -> None:
+    assert violated(CP_1, cp=OLD, w="old+broken old+broken old") == set()
+
+
+# budget
+
+
+def test_budget_allows_one_machine_of_a_healthy_pool() -> None:
+    assert violated(WORKER, w=OLD) == set()
+
+
+@pytest.mark.parametrize("state", NOT_UP)
+def test_budget_counts_a_machine_that_is_not_up(state) -> None:
+    assert violated(permit("w-old", 1), w=f"old old new+{state}") == {"budget"}
+
+
+def test_budget_counts_a_missing_machine() -> None:
+    assert violated(permit("w-old", 1), w="old old") == {"budget"}
+
+
+@pytest.mark.parametrize(("budget", "expected"), [(2, {"budget"}), (3, set())])
+def test_budget_may_be_used_up_but_not_exceeded(budget, expected) -> None:
+    assert violated(WORKER, w=OLD, x="new new+broken new+broken", maxConcurrentUnavailable=budget) == expected
+
+
+def test_budget_does_not_let_the_surplus_of_one_pool_make_up_for_another() -> None:
+    assert violated(WORKER, w=OLD, x="new new", cp="new new new new", budgetScope="cluster") == {"budget"}
+
+
+@pytest.mark.parametrize(
+    ("other", "expected"),
+    **cases({
+        "unused": (OTHER_POOL, {"budget"}),
+        "expired, but not revoked": (replace(OTHER_POOL, expires_at=after(-600)), {"budget"}),
+        "revoked almost 34 s ago": (permit("x-old", 2, revoked=33.9), {"budget"}),
+        "revoked just over 34 s ago": (permit("x-old", 2, revoked=34.1), set()),
+        "for an earlier generation": (replace(OTHER_POOL, generation=0), set()),
+        "for an earlier MachineSet of that name": (replace(OTHER_POOL, uid="uid-of-a-namesake"), set()),
+    }),
+)  # fmt: skip
+def test_budget_counts_the_permit_of_another_pool_while_it_is_usable(other, expected) -> None:
+    assert violated(WORKER, w=OLD, x=OLD, permits=[other]) == expected
+
+
+def test_budget_counts_a_machine_whose_permit_is_used_before_its_deletion_shows() -> None:
+    lowered = {"sets": (machine_set("x-old", 2, generation=2), machine_set("x-new", 1))}
+    assert violated(WORKER, w=OLD, x=OLD, x_pool=lowered, permits=[OTHER_POOL]) == {"budget"}
+    assert violated(WORKER, w=OLD, x=OLD, x_pool=lowered) == {"budget"}
+
+
+def test_budget_counts_two_permits_for_the_same_write_once() -> None:
+    assert violated(WORKER, w=OLD, permits=[permit("w-old", 2, revoked=1)]) == set()
+
+
+def test_budget_counts_the_lowest_of_two_permits_for_one_machine_set() -> None:
+    assert "budget" in violated(WORKER, w=OLD, permits=[permit("w-old", 1, revoked=1)])
+
+
+def test_budget_counts_an_override_for_one_machine_as_a_permit() -> None:
+    opened = override(MACHINE_SET, "x-old", uid="uid-x-old", generation=1, floor=2)
+    assert violated(WORKER, w=OLD, x=OLD, overrides=[opened]) == {"budget"}
+    assert violated(WORKER, w=OLD, x=OLD, overrides=[replace(opened, generation=0)]) == set()
+
+
+@pytest.mark.parametrize(("scope", "expected"), [("scope", set()), ("cluster", {"budget"})])
+@pytest.mark.parametrize("workers", [{"w": "new new new+broken"}, {"w": OLD, "permits": [WORKER]}], ids=str)
+def test_budget_is_shared_between_the_scopes_only_with_the_cluster_scope(workers, scope, expected) -> None:
+    assert violated(CP_1, cp=OLD, budgetScope=scope, **workers) == expected
+
+
+@pytest.mark.parametrize("state", DOWN)
+def test_budget_is_not_needed_for_a_worker_that_is_down(state) -> None:
+    assert violated(WORKER, w=f"old old+{state} old", x="new+broken new+broken new") == set()
+
+
+def test_budget_is_not_needed_for_a_control_plane_machine_that_is_down() -> None:
+    assert violated(CP_1, cp="old+broken old old", w="new+broken new new", budgetScope="cluster") == set()
+
+
+def test_budget_is_not_needed_for_a_surplus_machine() -> None:
+    assert violated(WORKER, w="old old old new", x="new+broken new+broken new") == set()
+
+
+def test_budget_is_needed_if_the_surplus_machine_is_not_up() -> None:
+    assert violated(WORKER, w="old old old new+rebooting", x="new+broken new new") == {"budget"}
+
+
+@pytest.mark.parametrize(
+    "workers",
+    **cases({
+        "another machine is marked for deletion": {"w": "old+marked old+broken old"},
+        "a required condition does not affect the order": {"w": "old+unmet old old"},
+        "a stale status does not affect the order": {"w": "old+stale old old"},
+    }),
+)  # fmt: skip
+def test_budget_assumes_that_a_machine_that_is_up_goes_unless_the_one_that_is_down_goes_first(workers) -> None:
+    assert violated(WORKER, **workers) == {"budget"}
+
+
+def test_budget_is_not_needed_for_a_machine_that_is_down_and_marked_for_deletion() -> None:
+    assert violated(WORKER, w="old old+unmet+marked old", x="new+broken new new") == set()
+
+
+def test_budget_is_needed_if_two_machines_are_marked_and_one_is_up() -> None:
+    assert violated(WORKER, w="old+marked old+broken+marked old") == {"budget"}
+
+
+# cost
+
+
+@pytest.mark.parametrize(("floor", "expected"), [(2, set()), (1, {"cost"}), (0, {"cost"})])
+def test_cost_is_at_most_one_machine_whatever_the_budget(floor, expected) -> None:
+    assert violated(permit("w-old", floor), w=OLD, maxConcurrentUnavailable=3) == expected
+
+
+@pytest.mark.parametrize(("floor", "expected"), [(1, set()), (0, {"cost"})])
+def test_cost_leaves_out_a_machine_that_is_down(floor, expected) -> None:
+    assert violated(permit("w-old", floor), w="old old+broken old", maxConcurrentUnavailable=3) == expected
+
+
+@pytest.mark.parametrize(("floor", "expected"), [(3, set()), (2, set()), (1, {"cost"})])
+def test_cost_leaves_out_surplus_machines(floor, expected) -> None:
+    assert violated(permit("w-old", floor), w="old old old old old", maxConcurrentUnavailable=3) == expected
+
+
+def test_cost_of_a_permit_does_not_include_an_earlier_scale_down() -> None:
+    lowered = {"w": OLD, "w_pool": sets(2, 1), "maxConcurrentUnavailable": 3}
+    assert violated(permit("w-old", 1), **lowered) == set()
+    assert violated(permit("w-old", 0), **lowered) == {"cost"}
+
+
+@pytest.mark.parametrize(
+    ("new", "cluster"),
+    **cases({
+        "a worker": (WORKER, {"w": OLD}),
+        "a worker beside one that is down": (permit("w-old", 1), {"w": "old+broken old old"}),
+        "a surplus worker": (permit("w-old", 3), {"w": "old old old old"}),
+        "a control-plane machine": (CP_1, {"cp": OLD}),
+        "a surplus control-plane machine": (CP_1, {"cp": "old old old old"}),
+    }),
+)  # fmt: skip
+def test_cost_in_a_repair_run_is_no_machine_that_is_up(new, cluster) -> None:
+    assert violated(new, maxConcurrentUnavailable=3, repair=True, **cluster) == {"cost"}
+    assert violated(new, maxConcurrentUnavailable=3, **cluster) == set()
+
+
+def test_cost_in_a_repair_run_allows_a_machine_that_is_down() -> None:
+    assert violated(WORKER, w="old+broken old+broken old", repair=True) == set()
+    assert violated(CP_1, cp="old+broken old old", repair=True) == set()
+
+
+# order
+
+
+@pytest.mark.parametrize("state", NOT_UP)
+def test_order_needs_every_control_plane_machine_up(state) -> None:
+    assert violated(WORKER, cp=f"new new+{state} new", w=OLD) == {"order"}
+
+
+def test_order_needs_every_control_plane_replica() -> None:
+    assert violated(WORKER, cp="new new", w=OLD) == {"order"}
+
+
+@pytest.mark.parametrize("control_plane", [OLD, "new new old"])
+def test_order_needs_every_control_plane_machine_up_to_date(control_plane) -> None:
+    assert violated(WORKER, cp=control_plane, w=OLD, maxConcurrentUnavailable=3) == {"order"}
+
+
+@pytest.mark.parametrize(
+    ("entries", "expected"),
+    **cases({
+        "unused": ({"permits": [CP_1]}, {"order"}),
+        "revoked almost 34 s ago": ({"permits": [permit("cp-1", revoked=33.9)]}, {"order"}),
+        "revoked just over 34 s ago": ({"permits": [permit("cp-1", revoked=34.1)]}, set()),
+        "its machine is gone": ({"permits": [permit("cp-0")]}, set()),
+        "an override": ({"overrides": [override(MACHINE, "cp-1")]}, {"order"}),
+    }),
+)  # fmt: skip
+def test_order_forbids_a_usable_permit_in_the_control_plane(entries, expected) -> None:
+    assert violated(WORKER, w=OLD, **entries) == expected
+
+
+def test_order_applies_to_an_exempt_control_plane() -> None:
+    assert violated(WORKER, cp=OLD, cp_pool={"exempt": True}, w=OLD, exempt="control-plane") == {"order"}
+
+
+def test_order_applies_to_a_run_for_the_workers_only() -> None:
+    assert violated(WORKER, cp=OLD, w=OLD, scope="workers") == {"order"}
+
+
+@pytest.mark.parametrize("workers", ["old+broken old old", "old old old new"])
+def test_order_lets_a_worker_without_a_cost_go_earlier(workers) -> None:
+    assert violated(WORKER, cp="old old+broken old", w=workers) == set()
+
+
+RETRY = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
+"""A run that retries w-1, the successor of an open replacement."""
+
+
+def test_order_allows_an_outdated_control_plane_during_a_retry() -> None:
+    assert violated(WORKER, cp=OLD, **RETRY) == set()
+
+
+@pytest.mark.parametrize(
+    "control_plane", [{"cp": "old old+broken old"}, {"cp": "old old"}, {"cp": OLD, "permits": [CP_1]}], ids=str
+)
+def test_order_needs_a_complete_control_plane_even_during_a_retry(control_plane) -> None:
+    assert violated(WORKER, **RETRY, **control_plane) == {"order"}
+
+
+@pytest.mark.parametrize(
+    "change",
+    **cases({
+        "no machine is named": {"repairMachines": ""},
+        "the named machine is no successor": {"records": []},
+        "another machine is named": {"repairMachines": "w-2"},
+        "another machine would go": {"w": "old old+marked old"},
+    }),
+)  # fmt: skip
+def test_order_makes_its_exception_only_for_the_named_successor(change) -> None:
+    assert violated(WORKER, cp=OLD, **RETRY | change) == {"order"}
+
+
+# replacement
+
+GUARDS = {
+    "a soak time": lambda pool: {"canary": f'{{"{pool}": {{"soak": "10m"}}}}'},
+    "a check": lambda pool: {"checks": encode([check(pool=pool)])},
+    "a beforeMachine hook": lambda pool: {"hooks": f'{{"{pool}": {{"beforeMachine": ["drain"]}}}}'},
+    "an afterMachine hook": lambda pool: {"hooks": f'{{"{pool}": {{"afterMachine": ["purge"]}}}}'},
+}
+OPEN_IN_X = {"w": OLD, "x": "new new new", "records": [record("x", "x-1")]}
+
+
+@pytest.mark.parametrize("guard", **cases(GUARDS))
+@pytest.mark.parametrize("pool", ["", "workers/w", "workers/x"])
+def test_replacement_holds_the_next_machine_if_either_pool_is_guarded(guard, pool) -> None:
+    assert violated(WORKER, **OPEN_IN_X, **guard(pool)) == {"replacement"}
+
+
+@pytest.mark.parametrize("guard", **cases(GUARDS))
+def test_replacement_does_not_hold_the_next_machine_if_only_a_third_pool_is_guarded(guard) -> None:
+    assert violated(WORKER, **OPEN_IN_X, **guard("control-plane")) == set()
+
+
+@pytest.mark.parametrize(
+    "settings",
+    **cases({
+        "nothing": {},
+        "hooks for the whole rollout": {"hooks": '{"": {"beforeRollout": ["a"], "afterRollout": ["b"]}}'},
+        "an approval": {"canary": '{"": {"afterFirstMachine": true}}'},
+        "a soak time that both pools turn off": {
+            "canary": '{"": {"soak": "10m"}, "workers/w": {"soak": "0s"}, "workers/x": {"soak": "0s"}}'
+        },
+    }),
+)  # fmt: skip
+def test_replacement_does_not_hold_the_next_machine_without_a_guard(settings) -> None:
+    assert violated(WORKER, **OPEN_IN_X, **settings) == set()
+
+
+def test_replacement_holds_the_next_machine_of_its_own_pool() -> None:
+    assert violated(permit("w-old", 1), w="new old old", records=[record("w", "w-1")], canary=SOAK) == {"replacement"}
+    assert violated(CP_1, cp="old old new", records=[record("cp", "cp-3")], canary=SOAK) == {"replacement"}
+
+
+@pytest.mark.parametrize("pool", ["control-plane", "workers/w"])
+def test_replacement_counts_across_the_scopes(pool) -> None:
+    soak = GUARDS["a soak time"](pool)
+    assert violated(WORKER, w=OLD, records=[record("cp", "cp-1")], **soak) == {"replacement"}
+    assert violated(CP_1, cp=OLD, records=[record("w", "w-1")], **soak) == {"replacement"}
+
+
+@pytest.mark.parametrize(("budget", "expected"), [(2, {"replacement"}), (3, set())])
+def test_replacement_count_may_reach_the_budget_but_not_exceed_it(budget, expected) -> None:
+    two = {"records": [record("x", "x-1"), record("cp", "cp-1")]}
+    assert violated(WORKER, **OPEN_IN_X | two, canary=SOAK, maxConcurrentUnavailable=budget) == expected
+
+
+def test_replacement_that_the_permit_itself_opens_counts_once() -> None:
+    assert violated(WORKER, w=OLD, records=[replace(record("w", **UNUSED), name="w-1")], canary=SOAK) == set()
+    assert violated(CP_1, cp=OLD, records=[replace(record("cp", **UNUSED), name="cp-1")], canary=SOAK) == set()
+
+
+@pytest.mark.parametrize(("revoked", "expected"), [(None, {"replacement"}), (33.9, {"replacement"}), (34.1, set())])
+def test_replacement_is_counted_for_each_usable_permit(revoked, expected) -> None:
+    assert violated(CP_1, cp=OLD, w=OLD, permits=[permit("w-old", 2, revoked=revoked)], canary=SOAK) == expected
+
+
+def test_replacement_is_not_counted_twice_for_another_permit_and_its_record() -> None:
+    other = {"x": OLD, "permits": [OTHER_POOL], "records": [replace(record("x", **UNUSED), name="x-1")]}
+    assert violated(WORKER, w=OLD, canary=SOAK, maxConcurrentUnavailable=2, **other) == set()
+
+
+def test_replacement_is_counted_for_each_surplus_machine_that_is_up() -> None:
+    surplus = {"w": "old old old old old", "canary": SOAK}
+    assert violated(permit("w-old", 4), **surplus) == set()
+    assert violated(permit("w-old", 3), **surplus) == {"replacement"}
+
+
+def test_replacement_does_not_hold_a_machine_that_is_down() -> None:
+    assert violated(WORKER, **OPEN_IN_X | {"w": "old+broken old old"}, canary=SOAK) == set()
+    assert violated(CP_1, cp="old+broken old old", **OPEN_IN_X, canary=SOAK) == set()
+
+
+def test_replacement_does_not_hold_the_retry_of_its_own_successor() -> None:
+    assert violated(WORKER, **RETRY, canary=SOAK) == set()
+    assert violated(CP_1, cp=OLD, records=[record("cp", "cp-1")], repairMachines="cp-1", canary=SOAK) == set()
+
+
+@pytest.mark.parametrize(
+    "change",
+    **cases({
+        "no machine is named": {"repairMachines": ""},
+        "another machine is named": {"repairMachines": "w-2"},
+        "another machine would go": {"w": "old old+marked old"},
+        "another replacement is open too": {"records": [record("w", "w-1"), record("cp", "cp-1")]},
+    }),
+)  # fmt: skip
+def test_replacement_makes_its_exception_only_for_the_named_successor(change) -> None:
+    assert violated(WORKER, **RETRY | change, canary=SOAK) == {"replacement"}
+
+
+UPGRADE = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new", "records": [record("w")], "canary": SOAK}
+"""A control plane that is changing its version, and a missing worker."""
+
+
+def test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_changes_its_version() -> None:
+    assert violated(CP_1, **UPGRADE) == set()
+
+
+@pytest.mark.parametrize(
+    "change",
+    **cases({
+        "the version stays": {"cp": OLD},
+        "the worker exists": {"w": "new new new", "records": [record("w", "w-3")]},
+        "the replacement is the control plane's": {"w": "new new new", "records": [record("cp", "cp-3")]},
+    }),
+)  # fmt: skip
+def test_replacement_holds_the_control_plane_unless_a_worker_waits_for_its_version(change) -> None:
+    assert violated(CP_1, **UPGRADE | change) == {"replacement"}
+
+
+DISAGREEMENTS = {
+    "test_budget_counts_the_permit_of_another_pool_while_it_is_usable[for an earlier MachineSet of that name]",
+    "test_budget_counts_a_machine_whose_permit_is_used_before_its_deletion_shows",
+    "test_budget_is_not_needed_for_a_worker_that_is_down[off]",
+    "test_budget_is_needed_if_two_machines_are_marked_and_one_is_up",
+    "test_cost_of_a_permit_does_not_include_an_earlier_scale_down",
+    "test_order_makes_its_exception_only_for_the_named_successor[another machine would go]",
+    "test_replacement_makes_its_exception_only_for_the_named_successor[another machine would go]",
+    "test_replacement_makes_its_exception_only_for_the_named_successor[another replacement is open too]",
+    "test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_changes_its_version",
+}
+
+
+@pytest.fixture(autouse=True)
+def _page_and_code_disagree(request) -> None:
+    if request.node.name in DISAGREEMENTS:
+        request.applymarker(pytest.mark.xfail(strict=True))
