@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
-from guards.core.permits import Gate, Permit
+from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
 from guards.core.replacements import Replacement
 from guards.parameters import BudgetScope, Parameters, Scope
 from guards.shared.canary import parse_canary, pool_key
@@ -35,7 +35,8 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
     taken = _taken(snapshot, pool, [permit])
     cost = _missing(snapshot, pool, [permit]) - _missing(snapshot, pool, [])
     # A retry is the one case in which an available machine goes out of turn, and beside its own open replacement.
-    is_retry = any(each.successor in parameters.repair_machines for each in gate.records.replacements)
+    named = {each.successor for each in gate.records.replacements}.intersection(parameters.repair_machines)
+    is_retry = taken == 1 and any(name in named for name in _first_to_go(snapshot, pool, permit))
 
     found = {}
     if pool.scope is Scope.CONTROL_PLANE:
@@ -96,15 +97,20 @@ def _replacements(
     count = 0
     for record in records:
         if record.departed_at is None:
-            continue  # its permit is counted below
-        lacks_a_worker = record.scope is Scope.WORKERS and not record.was_ready
+            continue  # its machine is counted below
+        lacks_a_worker = (
+            record.scope is Scope.WORKERS and record.gone_at and not (record.successor and record.was_ready)
+        )
         if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _is_upgrading(snapshot, pool):
             continue  # Cluster API creates that worker only after the control plane's upgrade
         if own_is_guarded or _is_guarded(parameters, record.pool):
             count += 1
+    # Between a permitted write and the deletion that follows it, only the record shows that the machine goes.
+    announced = {record.name for record in records if record.departed_at is None}
     for each in snapshot.pools:
         if own_is_guarded or each is pool or _is_guarded(parameters, pool_key(each.scope, each.name)):
-            going = _taken(snapshot, each, usable)
+            recorded = sum(_is_up(machine) and machine.name in announced for machine in snapshot.machines_in(each))
+            going = max(_taken(snapshot, each, usable), recorded)
             # Where nothing guards the data, a scale-down may take several machines in one write.
             count += min(going, 1) if each is pool and not own_is_guarded else going
     if count > parameters.max_concurrent_unavailable:
@@ -149,54 +155,65 @@ def _usable(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     return permits + overrides
 
 
+def _names(permit: Permit, target: Machine | MachineSet) -> bool:
+    kind = MACHINE if isinstance(target, Machine) else MACHINE_SET
+    return (permit.kind, permit.name) == (kind, target.name) and permit.uid in ("", target.uid)
+
+
 def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
     for permit in permits:
-        if (permit.kind, permit.name) != ("Machine", machine.name) or permit.uid not in ("", machine.uid):
-            continue
         # A Machine outlives its in-place update, which spends the permit.
         updated_at = machine.update_changed_at
-        if updated_at is None or permit.granted_at is None or updated_at < permit.granted_at:
+        is_spent = updated_at and permit.granted_at and updated_at >= permit.granted_at
+        if _names(permit, machine) and not is_spent:
             return True
     return False
 
 
 def _missing(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's replicas that would have no available machine after these permits were used."""
-    up = sum(_is_up(machine) for machine in snapshot.machines_in(pool))
-    return max(pool.replicas - up + _taken(snapshot, pool, permits), 0)
+    return max(pool.replicas - _left(snapshot, pool, permits), 0)
 
 
 def _taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that these permits would remove."""
+    return _left(snapshot, pool, []) - _left(snapshot, pool, permits)
+
+
+def _left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+    """Count the pool's available machines that would remain after these permits were used."""
     if pool.scope is Scope.CONTROL_PLANE:
-        return sum(_is_up(machine) and _has_permit(machine, permits) for machine in snapshot.machines_in(pool))
-    return sum(_taken_from(snapshot, pool, each, permits) for each in pool.sets)
+        return sum(_is_up(machine) and not _has_permit(machine, permits) for machine in snapshot.machines_in(pool))
+    count = 0
+    for machine_set in pool.sets:
+        floor = machine_set.replicas  # it may have been lowered already, although no machine is deleting yet
+        for permit in permits:
+            # The permitted write raises the generation, so a permit for another generation is spent.
+            if _names(permit, machine_set) and permit.generation == machine_set.generation:
+                floor = min(floor, permit.floor or 0)
+        # Among machines of the same rank, assume that those that are up go first.
+        machines = sorted(_members(snapshot, pool, machine_set.uid), key=lambda m: (_rank(pool, m), _is_up(m)))
+        count += sum(_is_up(machine) for machine in machines[:floor])
+    return count
 
 
-def _taken_from(snapshot: Snapshot, pool: Pool, machine_set: MachineSet, permits: Sequence[Permit]) -> int:
-    floors = []
-    for permit in permits:
-        # The permitted write raises the generation, so a permit for another generation is spent.
-        if (permit.name, permit.generation) == (machine_set.name, machine_set.generation):
-            floors.append(permit.floor or 0)
-    if not floors:
-        return 0
-    machines = [m for m in snapshot.machines_in(pool) if m.machine_set == machine_set.uid and not m.deleting_since]
-    up = [machine for machine in machines if _is_up(machine)]
-    first = [machine for machine in machines if machine not in up and _goes_before(pool, machine, up)]
-    return min(max(len(machines) - min(floors) - len(first), 0), len(up))
+def _first_to_go(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
+    """Return the names of the machines of which the controller takes one first under this permit."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        return [permit.name]
+    ranks = {machine.name: _rank(pool, machine) for machine in _members(snapshot, pool, permit.uid)}
+    return [name for name in ranks if ranks[name] == max(ranks.values())]
 
 
-def _goes_before(pool: Pool, down: Machine, up: Sequence[Machine]) -> bool:
-    """Return whether a MachineSet deletes this machine before all of `up` (machineset_deletion_order.go, 1.14)."""
-    if down.goes_first:
-        return True
-    if any(machine.goes_first for machine in up):
-        return False
-    if down.failing or down.updating or not down.node:
-        return True
-    if pool.deletion_order == "Oldest":
-        return all(down.created_at < machine.created_at for machine in up)
-    if pool.deletion_order == "Newest":
-        return all(down.created_at > machine.created_at for machine in up)
-    return not up
+def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:
+    return [m for m in snapshot.machines_in(pool) if m.machine_set == machine_set and not m.deleting_since]
+
+
+def _rank(pool: Pool, machine: Machine) -> tuple[int, float]:
+    """A MachineSet deletes the machine with the highest rank first (machineset_deletion_order.go, 1.14)."""
+    if machine.goes_first:
+        return 2, 0
+    if machine.failing or machine.updating or not machine.node:
+        return 1, 0
+    created = machine.created_at.timestamp()
+    return 0, {"Oldest": -created, "Newest": created}.get(pool.deletion_order, 0)

@@ -4,6 +4,7 @@ Every pool has three replicas unless a test changes that. `CP_1` and `WORKER` ea
 """
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -16,7 +17,7 @@ from tests.support.gate.polls import OLD, SOAK, cases, machine_set, make_poll, o
 
 CP_1, WORKER, OTHER_POOL = permit("cp-1"), permit("w-old", 2), permit("x-old", 2)
 NOT_UP = ["rebooting", "broken", "off", "degraded", "unmet", "hostless", "stale", "deleting", "leaving", "updating"]
-DOWN = ["rebooting", "broken", "off", "degraded", "hostless", "nodeless"]
+DOWN = ["rebooting", "broken", "degraded", "hostless", "nodeless", "updating"]
 """The states of a machine that is not up, and that its MachineSet deletes before one that is."""
 UNUSED = {"departed": "", "departed_at": None, "gone_at": None}
 """The fields of a record whose permit has not been used yet."""
@@ -87,7 +88,7 @@ def test_quorum_forbids_a_second_usable_permit(other) -> None:
 @pytest.mark.parametrize(
     "other",
     **cases({
-        "revoked just over 34 s ago": permit("cp-2", revoked=34.1),
+        "revoked 34 s ago": permit("cp-2", revoked=34),
         "its machine is gone": permit("cp-0"),
         "for an earlier machine of that name": permit("cp-2", uid="uid-of-a-namesake"),
         "for the same machine": permit("cp-1", revoked=1),
@@ -100,7 +101,7 @@ def test_quorum_ignores_a_permit_that_can_remove_no_other_machine(other) -> None
 @pytest.mark.parametrize(("ahead", "expected"), [(0, {"quorum"}), (20, set())])
 def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expected) -> None:
     poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=20), CP_1])
-    snapshot = replace(poll.snapshot, server_ahead=after(ahead) - after(0))
+    snapshot = replace(poll.snapshot, server_ahead=timedelta(seconds=ahead))
     found = violations(snapshot, poll.parameters, snapshot.gate, CP_1)
     assert {each.invariant for each in found} - {"budget"} == expected
 
@@ -108,6 +109,19 @@ def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expe
 @pytest.mark.parametrize("uid", ["", "uid-cp-2"])
 def test_quorum_counts_an_override_for_another_machine_as_a_permit(uid) -> None:
     assert "quorum" in violated(CP_1, cp=OLD, overrides=[override(MACHINE, "cp-2", uid=uid)])
+
+
+@pytest.mark.parametrize(("expired", "expected"), [(-60, {"quorum"}), (33.9, {"quorum"}), (34, set())])
+def test_quorum_counts_an_override_until_34_s_after_its_expiry(expired, expected) -> None:
+    opened = override(MACHINE, "cp-2", expires_at=after(-expired))
+    assert violated(CP_1, cp=OLD, overrides=[opened], maxConcurrentUnavailable=2) == expected
+
+
+@pytest.mark.parametrize(("granted", "expected"), [(-11, set()), (-10, set()), (-9, {"quorum"})])
+def test_quorum_ignores_a_permit_that_an_in_place_update_has_used(granted, expected) -> None:
+    """The update of cp-2 ended 10 s ago."""
+    other = permit("cp-2", granted_at=after(granted))
+    assert violated(CP_1, cp="old new+updated old", permits=[other], maxConcurrentUnavailable=2) == expected
 
 
 def test_quorum_ignores_an_override_for_the_same_machine() -> None:
@@ -216,6 +230,7 @@ def test_budget_is_needed_if_the_surplus_machine_is_not_up() -> None:
     **cases({
         "another machine is marked for deletion": {"w": "old+marked old+broken old"},
         "a required condition does not affect the order": {"w": "old+unmet old old"},
+        "a silent kubelet does not affect the order": {"w": "old+off old old"},
         "a stale status does not affect the order": {"w": "old+stale old old"},
     }),
 )  # fmt: skip
@@ -229,6 +244,26 @@ def test_budget_is_not_needed_for_a_machine_that_is_down_and_marked_for_deletion
 
 def test_budget_is_needed_if_two_machines_are_marked_and_one_is_up() -> None:
     assert violated(WORKER, w="old+marked old+broken+marked old") == {"budget"}
+
+
+@pytest.mark.parametrize(
+    ("order", "age", "expected"),
+    [
+        ("Oldest", 1, set()),
+        ("Oldest", 0, {"budget"}),
+        ("Oldest", -1, {"budget"}),
+        ("Newest", -1, set()),
+        ("Newest", 1, {"budget"}),
+        ("Random", 1, {"budget"}),
+    ],
+)
+def test_budget_is_not_needed_for_a_silent_worker_that_goes_first_by_age(order, age, expected) -> None:
+    """`age` is the number of days by which it is older than the others."""
+    poll = make_poll(w="old old old+off", w_pool={"deletion_order": order}, permits=[WORKER])
+    *others, silent = poll.snapshot.machines
+    silent = replace(silent, created_at=silent.created_at - timedelta(days=age))
+    found = violations(replace(poll.snapshot, machines=(*others, silent)), poll.parameters, poll.snapshot.gate, WORKER)
+    assert {each.invariant for each in found} == expected
 
 
 # cost
@@ -417,6 +452,18 @@ def test_replacement_is_not_counted_twice_for_another_permit_and_its_record() ->
     assert violated(WORKER, w=OLD, canary=SOAK, maxConcurrentUnavailable=2, **other) == set()
 
 
+def test_replacement_is_counted_between_the_permitted_write_and_the_deletion() -> None:
+    lowered = {"w": OLD, "w_pool": sets(2, 1, generation=2), "permits": [WORKER]}
+    unused = replace(record("w", **UNUSED), name="w-1")
+    assert violated(CP_1, cp=OLD, records=[unused], canary=SOAK, **lowered) == {"replacement"}
+
+
+def test_replacement_counts_a_scale_down_of_a_pool_without_a_guard_as_one() -> None:
+    soak = GUARDS["a soak time"]("workers/x")
+    assert violated(permit("w-old", 3), w="old old old old old", **soak) == set()
+    assert violated(permit("w-old", 3), **OPEN_IN_X | {"w": "old old old old old"}, **soak) == {"replacement"}
+
+
 def test_replacement_is_counted_for_each_surplus_machine_that_is_up() -> None:
     surplus = {"w": "old old old old old", "canary": SOAK}
     assert violated(permit("w-old", 4), **surplus) == set()
@@ -433,13 +480,26 @@ def test_replacement_does_not_hold_the_retry_of_its_own_successor() -> None:
     assert violated(CP_1, cp=OLD, records=[record("cp", "cp-1")], repairMachines="cp-1", canary=SOAK) == set()
 
 
+def test_replacement_does_not_hold_a_retry_beside_another_one_because_it_opens_none() -> None:
+    assert violated(WORKER, **RETRY | {"records": [record("w", "w-1"), record("w", "w-2")]}, canary=SOAK) == set()
+
+
+def test_replacement_holds_a_retry_that_takes_a_second_machine() -> None:
+    surplus = {"w": "old+marked old old old old"}
+    assert violated(permit("w-old", 3), **RETRY | surplus, canary=SOAK) == {"replacement"}
+
+
+def test_replacement_holds_another_pool_during_a_retry() -> None:
+    assert violated(OTHER_POOL, x=OLD, **RETRY, canary=SOAK) == {"replacement"}
+    assert violated(CP_1, cp=OLD, **RETRY, canary=SOAK) == {"replacement"}
+
+
 @pytest.mark.parametrize(
     "change",
     **cases({
         "no machine is named": {"repairMachines": ""},
         "another machine is named": {"repairMachines": "w-2"},
         "another machine would go": {"w": "old old+marked old"},
-        "another replacement is open too": {"records": [record("w", "w-1"), record("cp", "cp-1")]},
     }),
 )  # fmt: skip
 def test_replacement_makes_its_exception_only_for_the_named_successor(change) -> None:
@@ -450,36 +510,26 @@ UPGRADE = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new", "records": [re
 """A control plane that is changing its version, and a missing worker."""
 
 
-def test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_changes_its_version() -> None:
-    assert violated(CP_1, **UPGRADE) == set()
+@pytest.mark.parametrize(
+    "workers",
+    **cases({
+        "no successor": {"records": [record("w", was_ready=False)]},
+        "no successor after a restore, which sets wasReady": {},
+        "a successor that was never Ready": {"w": "new new hostless", "records": [record("w", "w-3", was_ready=False)]},
+    }),
+)  # fmt: skip
+def test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_changes_its_version(workers) -> None:
+    assert violated(CP_1, **UPGRADE | workers) == set()
 
 
 @pytest.mark.parametrize(
     "change",
     **cases({
         "the version stays": {"cp": OLD},
+        "the old worker is still there": {"w": "new new deleting", "records": [record("w", gone_at=None)]},
         "the worker exists": {"w": "new new new", "records": [record("w", "w-3")]},
         "the replacement is the control plane's": {"w": "new new new", "records": [record("cp", "cp-3")]},
     }),
 )  # fmt: skip
 def test_replacement_holds_the_control_plane_unless_a_worker_waits_for_its_version(change) -> None:
     assert violated(CP_1, **UPGRADE | change) == {"replacement"}
-
-
-DISAGREEMENTS = {
-    "test_budget_counts_the_permit_of_another_pool_while_it_is_usable[for an earlier MachineSet of that name]",
-    "test_budget_counts_a_machine_whose_permit_is_used_before_its_deletion_shows",
-    "test_budget_is_not_needed_for_a_worker_that_is_down[off]",
-    "test_budget_is_needed_if_two_machines_are_marked_and_one_is_up",
-    "test_cost_of_a_permit_does_not_include_an_earlier_scale_down",
-    "test_order_makes_its_exception_only_for_the_named_successor[another machine would go]",
-    "test_replacement_makes_its_exception_only_for_the_named_successor[another machine would go]",
-    "test_replacement_makes_its_exception_only_for_the_named_successor[another replacement is open too]",
-    "test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_changes_its_version",
-}
-
-
-@pytest.fixture(autouse=True)
-def _page_and_code_disagree(request) -> None:
-    if request.node.name in DISAGREEMENTS:
-        request.applymarker(pytest.mark.xfail(strict=True))

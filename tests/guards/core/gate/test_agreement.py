@@ -1,0 +1,80 @@
+"""The holds are stricter than the second check, so it must accept whatever they allow in a randomly drawn poll.
+
+An objection would fail a sound run as a bug. The polls include states that few simulated rollouts pass through.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from guards.core.gate.conditions.records import records
+from guards.core.gate.machines.accounting import outstanding
+from guards.core.gate.plan import wanted
+from guards.core.gate.transitions import granted
+from guards.core.invariants import Violation, violations
+from guards.core.poll import Poll
+from guards.parameters import Scope
+from tests.support.core.builders import after
+from tests.support.gate.polls import SOAK, STATES, machine_set, make_poll, permit, record, with_gate
+
+ODD = sorted(STATES.keys() - {"old", "new", "v1.34", "v1.9"})
+GUARDS = ["", SOAK, '{"workers/x": {"soak": "10m"}}', '{"": {"soak": "1h"}}']
+
+
+def draw_machines(random: Random, ages: list[str]) -> str:
+    machines = []
+    for _ in range(random.choice([2, 3, 3, 3, 3, 3, 4, 5])):
+        states = [random.choice(ages)]
+        states += [random.choice(ODD)] * (random.random() < 0.15)
+        states += ["marked"] * (random.random() < 0.1)
+        machines.append("+".join(states))
+    return " ".join(machines)
+
+
+def draw_workers(random: Random, name: str) -> dict:
+    machines = draw_machines(random, random.choice([["old"], ["old", "new"], ["new"]]))
+    living = [each for each in machines.split() if "deleting" not in each and "orphaned" not in each]
+    old = sum("old" in each for each in living)
+    lowered = max(old + random.choice([0, 0, 0, 0, -1, 1]), 0)
+    own = machine_set(f"{name}-old", lowered), machine_set(f"{name}-new", len(living) - old)
+    return {name: machines, f"{name}_pool": {"sets": own, "deletion_order": random.choice(["", "Oldest", "Newest"])}}
+
+
+def draw(seed: int) -> Poll:
+    random = Random(seed)
+    control_plane = random.choice(["new new new", draw_machines(random, [random.choice(["old", "old+v1.34", "new"])])])
+    stored = []
+    for pool in random.sample(["cp", "w", "x"], random.choice([0, 0, 1, 1, 2])):
+        successor = random.choice(["", f"{pool}-1", f"{pool}-2"])
+        stored.append(record(pool, successor, was_ready=random.random() < 0.7))
+    permits = []
+    for each in random.sample([("cp-2", None), ("w-old", 2), ("x-old", 2)], random.choice([0, 0, 1])):
+        earlier = permit(*each, revoked=random.choice([None, 10, 37, 60]))
+        permits.append(random.choice([earlier, replace(earlier, uid="uid-before-a-restore")]))
+    poll = make_poll(
+        cp=control_plane, **draw_workers(random, "w"), **draw_workers(random, "x"), records=stored, permits=permits,
+        canary=random.choice(GUARDS), maxConcurrentUnavailable=random.choice([1, 1, 2, 3]),
+        budgetScope=random.choice(["scope", "cluster"]), repair=random.random() < 0.1,
+        repairMachines=random.choice(["", "", "w-1", "w-1,w-2", "cp-1"]),
+    )  # fmt: skip
+    machines = tuple(replace(m, created_at=after(-86_400 * random.randint(1, 9))) for m in poll.snapshot.machines)
+    return replace(poll, snapshot=replace(poll.snapshot, machines=machines))
+
+
+def second_opinions(poll: Poll) -> Iterator[list[Violation]]:
+    """Yield the check's result for each new permit that the holds allow, with the status that would be written."""
+    allowed = wanted(poll, Scope.WORKERS)
+    gate = replace(poll.snapshot.gate, permits=granted(poll, allowed))
+    gate = replace(gate, records=records(with_gate(poll, gate)))
+    for each in gate.permits:
+        if each.revoked_at is None and each in allowed and each not in outstanding(poll.snapshot):
+            yield violations(poll.snapshot, poll.parameters, gate, each)
+
+
+@pytest.mark.parametrize("count", [500, pytest.param(50_000, marks=pytest.mark.deep)])
+def test_second_check_accepts_every_permit_that_the_holds_allow(count: int) -> None:
+    results = [(seed, found) for seed in range(count) for found in second_opinions(draw(seed))]
+    assert len(results) > count / 10
+    assert [(seed, found) for seed, found in results if found] == []
