@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.roster import groups
+from guards.core.heartbeats import Beat, Heartbeats, NodeLease
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.core.poll import Poll
@@ -19,6 +20,8 @@ from tests.support.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, af
 OLD, NEW = "old old old", "new new new"
 VERSION = "v1.35.1"
 SOAK = '{"": {"soak": "10m"}}'
+OBSERVED = {"cluster": {"remote_connection_since": LONG_AGO}}
+"""A cluster whose Nodes Cluster API has seen all along, so that an `unbooted` worker is known to be empty."""
 
 
 def _not_ready(seconds, **changes):
@@ -40,6 +43,8 @@ STATES = {
     "unmet": {"unmet": ("StorageSettled is False",)},
     "hostless": _not_ready(60, node="", has_host=False),
     "nodeless": _not_ready(660, node=""),
+    "unbooted": _not_ready(660, never_available=True, node_never_ready=True, created_at=after(-700)),
+    "unavailable": {"available": Ready.FALSE},
     "stale": {"ready": Ready.UNKNOWN, "stale": True},
     "deleting": {"deleting_since": after(-5)},
     "leaving": {"leaving": True},
@@ -101,6 +106,21 @@ def make_poll(
 
 def with_gate(poll: Poll, gate: Gate | None) -> Poll:
     return replace(poll, snapshot=replace(poll.snapshot, gate=gate))
+
+
+def with_snapshot(poll: Poll, **changes) -> Poll:
+    return replace(poll, snapshot=replace(poll.snapshot, **changes))
+
+
+def with_machine(poll: Poll, name: str, **changes) -> Poll:
+    machines = (replace(each, **changes) if each.name == name else each for each in poll.snapshot.machines)
+    return with_snapshot(poll, machines=tuple(machines))
+
+
+def heartbeats(*nodes: str, **changes) -> Heartbeats:
+    """Return a read of the Node Leases in which these Nodes have just renewed theirs."""
+    beats = {node: Beat(NodeLease(node, "now", timedelta(seconds=40)), NOON, witnessed=True) for node in nodes}
+    return replace(Heartbeats(NOON, beats), **changes)
 
 
 def pool_of(poll: Poll, name: str) -> Pool:

@@ -1,0 +1,81 @@
+"""What counts as the retry of a named successor, and what it waits for."""
+
+import pytest
+
+from guards.core.gate.conditions.retries import retry_holds
+from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.retried import is_named_retry, is_retried
+from guards.core.rounds import Round
+from guards.shared.stages import Stage
+from tests.support.gate.polls import OLD, cases, make_poll, permit, pool_of, record
+
+RETRY = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
+
+
+def next_removal(poll, name: str) -> tuple:
+    pool = pool_of(poll, name)
+    return pool, removals(poll, pool)[0]
+
+
+def rounds(stage: Stage, **changes) -> dict:
+    return {"memory": {"rounds": (Round(1, "w-0", "workers/w", stage, **changes),)}}
+
+
+NO_RETRY = {
+    "it is not named": {"repairMachines": "w-2"},
+    "it is up to date": {"w": "new old old"},
+    "this is a repair run": {"repair": True},
+    "its predecessor still exists": {"records": [record("w", "w-1", gone_at=None)]},
+}
+
+
+def test_outdated_successor_is_retried_if_it_is_named():
+    assert is_retried(make_poll(**RETRY), record("w", "w-1"))
+
+
+@pytest.mark.parametrize("change", **cases(NO_RETRY))
+def test_successor_is_not_retried_if(change):
+    state = RETRY | change
+    assert not is_retried(make_poll(**state), state["records"][0])
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    **cases({
+        "it is marked": ({}, True),
+        "it is not named": ({"repairMachines": ""}, False),
+        "another machine is marked": ({"w": "old old+marked old"}, False),
+        "another machine could overtake it": ({"w": "old old+off old"}, False),
+    }),
+)  # fmt: skip
+def test_removal_is_a_retry_only_if_it_can_take_nothing_but_the_named_successor(change, expected):
+    poll = make_poll(**RETRY | change)
+    assert is_named_retry(poll, *next_removal(poll, "w")) is expected
+
+
+HOLDS = {
+    "nothing": ("w", {}, []),
+    "a machine that is down": ("w", {"cp": "new+rebooting new new"}, ["cp-1", "permit"]),
+    "an earlier permit": ("w", {"cp": OLD, "permits": [permit("cp-1", revoked=1)]}, ["permit"]),
+    "hooks that are running": ("w", rounds(Stage.FINISH), ["w-0"]),
+    "no hooks that were abandoned": ("w", rounds(Stage.FINISH, abandoned="a reason"), []),
+    "no round at another stage": ("w", rounds(Stage.REPLACE), []),
+    "another machine waits for the retry": ("x", {"x": OLD}, ["w-1"]),
+    "an empty machine does not wait for it": ("x", {"x": "old+hostless old old"}, []),
+    "nothing waits without a retry": ("x", {"x": OLD, "repairMachines": ""}, []),
+}
+
+
+@pytest.mark.parametrize(("pool", "change", "subjects"), **cases(HOLDS))
+def test_retry_goes_first_and_waits_for(pool, change, subjects):
+    poll = make_poll(**RETRY | change)
+    found = list(retry_holds(poll, *next_removal(poll, pool), []))
+    assert [each.rule for each in found] == ["retry"] * len(subjects)
+    assert all(subject in each.text for subject, each in zip(subjects, found, strict=True))
+
+
+def test_retry_waits_for_a_removal_that_is_permitted_at_the_same_poll():
+    poll = make_poll(**RETRY, x=OLD)
+    (hold,) = retry_holds(poll, *next_removal(poll, "w"), [next_removal(poll, "x")[1]])
+    assert hold.rule == "retry"
+    assert "x-1" in hold.text
