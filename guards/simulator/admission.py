@@ -54,6 +54,8 @@ class Admission:
         """
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
+        self.deliver: Callable[[Record], bool] = lambda record: True
+        """Called when a write that needs a permit is admitted. It may delay the write, and returns if it is stored."""
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
@@ -138,7 +140,7 @@ class Admission:
         if (own := self._overrides(delete=delete).get(f"{record.kind}/{record.name}")) is not None:
             entries.append({"uid": record.uid} | own)
         permitted = any(entry["uid"] == record.uid and covers(entry) for entry in entries)
-        return permitted or self._is_open(record.owner, delete=delete)
+        return self.deliver(record) if permitted else self._is_open(record.owner, delete=delete)
 
     def _is_open(self, owner: Record | None, *, delete: bool = False) -> bool:
         overrides = self._overrides(delete=delete)

@@ -206,7 +206,7 @@ class Run:
         try:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
             world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, heartbeats=beats)
-            result = run_step(verb, world, self.parameters)
+            result = self.run_pod(verb, world)
         finally:
             cluster.caller = outer
             self.log += output.getvalue()
@@ -220,6 +220,9 @@ class Run:
         node["phase"] = "Failed" if result.exit else "Succeeded"
         node["message"] = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
         return result
+
+    def run_pod(self, verb: str, world: Environment) -> Result:
+        return run_step(verb, world, self.parameters)
 
     def publish(self, phase: str = "Running") -> None:
         self.cluster.put_workflow(self.name, self.name, phase, self.nodes)
