@@ -51,6 +51,7 @@ class PermitWriter:
         self._require_the_lease(old, new)
         for permit, _ in after - before:
             self._require_safe(poll, new, permit)
+        new = self._revoked_now(new, before - after)
 
         write_gate(self.cluster, new)  # a Conflict if anybody has written it since this poll read it
 
@@ -94,6 +95,12 @@ class PermitWriter:
             raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
         if self.clock.now() - poll.now > FRESH:
             raise Withheld("the API server answers too slowly for current lists")
+
+    def _revoked_now(self, gate: Gate, ended: set[Grant]) -> Gate:
+        """Date these revocations from now. Their grace must not begin at the poll, which may be long ago."""
+        now = self.clock.now() + self.clock.server_ahead()
+        permits = (replace(p, revoked_at=now) if (p, p.granted_at) in ended else p for p in gate.permits)
+        return replace(gate, permits=tuple(permits))
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
         return poll.memory.last_copies <= self.session.fence.ledger.last_copies

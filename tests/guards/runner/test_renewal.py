@@ -58,6 +58,14 @@ def test_expiry_counts_from_the_poll_and_not_from_the_write(step: Step) -> None:
     assert expiries(step) == [after(145)]
 
 
+def test_revocation_counts_from_the_write_and_not_from_the_poll(step: Step) -> None:
+    step.seconds = 10
+    poll = step.poll(cp="old old old+rebooting")
+    step.seconds = 60
+    step.keeper.after_poll(poll, RARELY)
+    assert [each.revoked_at for each in step.gate.permits] == [after(60)]
+
+
 def test_permit_that_expires_between_the_poll_and_the_write_is_not_renewed(step: Step) -> None:
     step.seconds = 80
     poll = step.poll()

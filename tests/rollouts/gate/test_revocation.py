@@ -97,7 +97,7 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
     cluster.run(120, scope="workers", workerOrder="b", acknowledge="true")
     revoked, following = cluster.grants
     assert following.pool.name == "b"
-    assert following.at - revoked.ended >= 39
+    assert following.at - revoked.ended >= 79
 
 
 @pytest.mark.thorough

@@ -23,7 +23,7 @@ def _ignore_the_old_status(admission, status, old) -> None:
 PATCHES = {
     "compare-and-swap": {"guards.simulator.stored.check_update": _accept_any_version_of_the_permit},
     "grace": {
-        "guards.core.gate.machines.accounting.GRACE": timedelta(0),
+        "guards.core.gate.machines.accounting.REVOCATION_GRACE": timedelta(0),
         "guards.core.invariants.LATE_WRITE": timedelta(0),
     },
     "freshness": {"guards.runner.permit_writer.FRESH": timedelta.max},

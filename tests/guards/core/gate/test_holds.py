@@ -93,7 +93,7 @@ QUORUM = {
     "no-node-but-expendable": ({"cp": "old+nodeless old old", "cp_pool": EXPENDABLE}, None),
     "no-node-yet": ({"cp": "old+hostless old old", "cp_pool": EXPENDABLE}, ("quorum", "cp-1 has no Node")),
     "own-permit": ({"permits": [permit("cp-1")]}, None),
-    "other-permit": ({"permits": [permit("cp-2", revoked=39)]}, ("quorum", "the permit for Machine cp-2")),
+    "other-permit": ({"permits": [permit("cp-2", revoked=79)]}, ("quorum", "the permit for Machine cp-2")),
     "worker-permit": ({"w": OLD, "permits": [permit("w-old", 2)]}, None),
 }
 

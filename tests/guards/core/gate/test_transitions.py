@@ -34,7 +34,7 @@ GRANTS = {
     "already-outstanding": ([CP2], [("cp-2", after(-100), None)]),
     "again-after-revocation": ([permit("cp-2", revoked=5)], [NEW_CP2]),
     "unwanted": ([W2], [("w-old", after(-100), NOON), NEW_CP2]),
-    "expired": ([permit("w-old", 2, revoked=40)], [NEW_CP2]),
+    "expired": ([permit("w-old", 2, revoked=80)], [NEW_CP2]),
     "explains-a-departure": ([CP1], [("cp-1", after(-100), None), NEW_CP2]),
     "machine-is-gone": ([permit("cp-0")], [NEW_CP2]),
 }
@@ -72,8 +72,8 @@ def test_events_are_emitted_when_a_machine_is_removed_and_when_its_replacement_c
 
 DEADLINES = {
     "becomes-stable": ({"w": "just-ready new new"}, 3),
-    "grace-period-ends": ({"permits": [CP1, permit("cp-2", revoked=30)]}, 10),
-    "lower-limit": ({"permits": [permit("cp-2", revoked=39.9)]}, 0.25),
+    "grace-period-ends": ({"permits": [CP1, permit("cp-2", revoked=70)]}, 10),
+    "lower-limit": ({"permits": [permit("cp-2", revoked=79.9)]}, 0.25),
     "window-closes": ({"windows": "11:00 2h", "controlPlaneTimeout": "5m", "workersTimeout": "10m"}, 3600 - 600 - 40),
 }
 

@@ -41,7 +41,7 @@ def test_permit_becomes_unusable_once_its_machine_or_machine_set_is_changed_or_r
 
 
 def test_revoked_permit_still_counts_against_the_budget_for_40_seconds():
-    recent, expired, spent = permit("cp-2", revoked=39), permit("cp-3", revoked=40), permit("cp-9")
+    recent, expired, spent = permit("cp-2", revoked=79), permit("cp-3", revoked=80), permit("cp-9")
     by_hand = override("MachineSet", "w-old", generation=1, floor=2)
     poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
     assert accounting.outstanding(poll.snapshot) == (CP1,)
@@ -156,7 +156,7 @@ HAS_PERMIT = {
     "machine": ({"permits": [CP1]}, ["cp-1"]),
     "unused": ({"w": "old new new", "permits": [permit("w-old", 0)]}, ["w-1"]),
     "used": (SHRUNK | {"permits": [W2]}, ["w-1", "w-2", "w-3"]),
-    "expired": ({"w": OLD, "permits": [permit("w-old", 2, revoked=40)]}, []),
+    "expired": ({"w": OLD, "permits": [permit("w-old", 2, revoked=80)]}, []),
     "override": ({"overrides": [override("Machine", "cp-1")]}, []),
 }
 

@@ -1,0 +1,23 @@
+"""Schedules within the assumptions that have shown a violation."""
+
+import pytest
+
+from tests.rollouts.schedules.placing import placed
+from tests.rollouts.schedules.play import play
+from tests.rollouts.schedules.schedule import Handover
+
+pytestmark = pytest.mark.thorough
+
+WORKERS = Handover("workers", "talos")
+COMMIT = "grant", "commit", "cp"
+
+
+@pytest.mark.parametrize(
+    "delay",
+    [("revocation", "late-write", 14.5), ("before revocation", "stall", 84)],
+    ids=["stored late", "sent late"],
+)
+def test_removal_that_is_admitted_before_a_late_revocation_holds_the_next_machine(delay) -> None:
+    outcome = play(placed(WORKERS, COMMIT, delay, (f"end of {delay[1]}", "late-removal", 33.5)))
+    assert outcome.findings == []
+    assert [*outcome.removals] == ["a-1", "cp-1"]
