@@ -68,7 +68,7 @@ class PermitWriter:
         old = gate_of(poll.snapshot)
         message = summary(poll, MESSAGE_LIMIT)
         new = replace(old, permits=permits, current_sets=sets, run=run_name(poll.parameters), message=message)
-        until = self.renewal.tied_until(poll, awaiting_grant=awaiting_grant)
+        until = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
         if not self.lease_has_last_copies(poll):
             # An open record can be the only evidence of a last copy, so none is closed before the Lease has that.
             return replace(new, current_sets_expire_at=until)

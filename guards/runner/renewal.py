@@ -75,11 +75,18 @@ class Renewal:
         lasts = not sets or until is None or until - poll.snapshot.server_time > FRESH + GRACE
         return sets == gate.current_sets and lasts
 
-    def tied_until(self, poll: Poll, *, awaiting_grant: bool) -> datetime | None:
-        """Return the expiry of `currentSets`. After the grant it needs no renewal: a valid permit prolongs the tie."""
+    def tied_until(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
+        """Return the expiry of `currentSets`.
+
+        The tie outlasts each permit by GRACE, because a renewal that was admitted in time can take effect that late.
+        """
         if not self.is_enforced:
             return None
         if awaiting_grant:
             return self._now + BEFORE_GRANT
         latest = poll.snapshot.server_time + LIFETIME
-        return min(gate_of(poll.snapshot).current_sets_expire_at or latest, latest)
+        until = min(gate_of(poll.snapshot).current_sets_expire_at or latest, latest)
+        for permit in permits:
+            if permit.revoked_at is None and permit.expires_at is not None:
+                until = max(until, permit.expires_at + GRACE)
+        return until

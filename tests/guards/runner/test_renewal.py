@@ -153,14 +153,16 @@ def test_adopted_permit_of_an_earlier_release_gets_an_expiry(whole: bool) -> Non
     step.edit_gate(current_sets={"w": "w-new"})
     poll_at(step, 0, whole=whole)
     assert [(each.granted_at, each.expires_at) for each in step.unrevoked] == [(W2.granted_at, after(85))]
-    assert (step.gate.current_sets_expire_at, step.events) == (after(85), [])
+    assert (step.gate.current_sets_expire_at, step.events) == (after(125), [])
 
 
-def test_pool_is_tied_to_its_spec_no_longer_than_its_permit_lasts() -> None:
+def test_pool_is_tied_to_its_spec_until_the_grace_period_after_its_permit_expires() -> None:
     step = Step(w=OLD)
     poll_at(step, 0, whole=True)
     poll_at(step, 65, whole=True)  # after the longest back-off
-    assert [step.gate.current_sets_expire_at] == expiries(step) == [after(150)]
+    assert (expiries(step), step.gate.current_sets_expire_at) == ([after(150)], after(190))
+    poll_at(step, 125)
+    assert (expiries(step), step.gate.current_sets_expire_at) == ([after(210)], after(250))
 
 
 def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_stored() -> None:

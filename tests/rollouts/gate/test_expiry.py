@@ -40,7 +40,7 @@ def test_expired_permit_does_not_tie_its_pool_to_a_spec(cluster: Cluster) -> Non
     cluster.commit("w")
     cluster.advance(10)
     assert len(cluster.all("MachineSet")) == 2
-    cluster.advance(80)
+    cluster.advance(120)
     cluster.nudge("w")
     cluster.advance(10)
     assert (len(cluster.all("MachineSet")), cluster.removed) == (3, [])

@@ -21,3 +21,9 @@ def test_removal_that_is_admitted_before_a_late_revocation_holds_the_next_machin
     outcome = play(placed(WORKERS, COMMIT, delay, (f"end of {delay[1]}", "late-removal", 33.5)))
     assert outcome.findings == []
     assert [*outcome.removals] == ["a-1", "cp-1"]
+
+
+def test_pool_keeps_its_spec_until_a_renewal_that_was_admitted_in_time_is_stored() -> None:
+    late = ("renewal", "kill", 84), ("renewal", "late-write", 33.5)
+    outcome = play(placed(WORKERS, *late, ("end of late-write", "commit", "a")))
+    assert outcome.findings == []

@@ -50,7 +50,7 @@ def test_permit_left_unused_by_a_deleted_run_allows_no_removal_after_a_new_commi
     assert (lab.seen.departures, len(lab.seen.outstanding), version(WEB, 2) in lab.sets(WEB)) == ([], 1, False)
 
     wait_for(
-        "the MachineSet, after the expiry", lambda: lab.wake_controllers() or version(WEB, 2) in lab.sets(WEB), 60, 5
+        "the MachineSet, after the expiry", lambda: lab.wake_controllers() or version(WEB, 2) in lab.sets(WEB), 100, 5
     )
     lab.assert_held()
     assert (lab.seen.departures, len(lab.seen.outstanding)) == ([], 1)
