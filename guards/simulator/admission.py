@@ -12,6 +12,7 @@ from guards.simulator.records import MachineRecord, Pool, Record, SetRecord
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
+KUBEADM_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"
 DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 
 
@@ -39,7 +40,9 @@ class Admission:
         """False for the policy of an earlier release, which ignores every expiry."""
         self.bound = False
         self.gates_delete = False
-        """Whether the simulated policy also gates Machine deletion, as it does for the community Talos provider."""
+        """Whether the simulated policy also gates Machine deletion, as it does for community Talos and kubeadm."""
+        self.hook = ETCD_HOOK
+        """The pre-terminate hook of the provider whose DELETE is gated."""
         self.exempt: set[str] = set()
         """The names of the pools that the simulated admission policy does not gate."""
         self.held = HeldPools()
@@ -82,7 +85,7 @@ class Admission:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
         if not self.gates_delete:
             return True
-        is_free = ETCD_HOOK not in machine.annotations or _is_remediated(machine)
+        is_free = self.hook not in machine.annotations or _is_remediated(machine)
         return self._decides(is_free or self.admits_leaving(machine, delete=True))
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:

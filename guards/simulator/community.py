@@ -12,8 +12,16 @@ from datetime import datetime, timedelta
 from guards.shared.naming import UPDATE_IN_PROGRESS
 from guards.simulator import stored
 from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING
-from guards.simulator.conditions import HELD
-from guards.simulator.control_plane import RETRY, etcd_healthy, next_to_go, outdated_in, surge_of, write_status
+from guards.simulator.control_plane import (
+    RETRY,
+    add_hooks,
+    etcd_healthy,
+    next_to_go,
+    outdated_in,
+    surge_of,
+    waiting_for_hook,
+    write_status,
+)
 from guards.simulator.deletion import delete
 from guards.simulator.etcd import quorum
 from guards.simulator.lifecycle import provision, stamp
@@ -38,19 +46,11 @@ def reconcile_community(world: State, pool: Pool) -> None:
     if world.is_paused(pool) or world.provider_down:
         return
     machines = world.machines(pool)
-    add_hooks(world, machines)
+    add_hooks(world, machines, ETCD_HOOK)
     _serve_hook(world, machines)
     if all(m.node_seen for m in machines):
         world.etcd.audit({m.hostname for m in machines})
     write_status(world, pool, machines, resized=_scale(world, pool, machines))
-
-
-def add_hooks(world: State, machines: list[MachineRecord]) -> None:
-    """Add the etcd pre-terminate hook to every Machine that is not deleting yet."""
-    for machine in machines:
-        if machine.deleted is None and ETCD_HOOK not in machine.annotations:
-            machine.annotations[ETCD_HOOK] = ""
-            world.touch(machine)
 
 
 def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
@@ -65,7 +65,7 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
     if len(machines) < pool.replicas + (surge_of(pool) if outdated else 0):
         if not (failure := _preflight(world, machines)):
             created = stamp(world, pool, pool.template, pool)
-            add_hooks(world, [created])
+            add_hooks(world, [created], ETCD_HOOK)
             provision(world, created)
         return f"Scaling up {counts}: {failure}".removesuffix(": ")
     if not outdated and len(machines) <= pool.replicas:
@@ -113,14 +113,10 @@ def _preflight(world: State, machines: list[MachineRecord], victim: MachineRecor
 
 
 def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
-    """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook.
-
-    Do nothing if any deleting Machine lacks the hook.
-    """
-    deleting = sorted((m for m in machines if m.deleted), key=lambda m: (m.deleted, m.name))
-    if not deleting or any(ETCD_HOOK not in m.annotations for m in deleting) or deleting[0].deleting != HELD:
+    """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook."""
+    victim = waiting_for_hook(machines, ETCD_HOOK)
+    if victim is None:
         return
-    victim = deleting[0]
     if OBSERVED_AT not in victim.annotations:
         victim.annotations[OBSERVED_AT] = instant(world.wall())
         world.touch(victim)

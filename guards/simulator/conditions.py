@@ -16,6 +16,12 @@ MIN_READY = "WaitingForMinReadySeconds"
 HELD = "WaitingForPreTerminateHook"
 WIPING = "WaitingForInfrastructureDeletion"
 
+NODE_LABELS, ETCD_POD, ETCD_MEMBER = "NodeKubeadmLabelsAndTaintsSet", "EtcdPodHealthy", "EtcdMemberHealthy"
+STATIC_PODS = ("APIServerPodHealthy", "ControllerManagerPodHealthy", "SchedulerPodHealthy", ETCD_POD)
+KUBEADM_GATES = (NODE_LABELS, *STATIC_PODS, ETCD_MEMBER)
+"""The conditions that a KubeadmControlPlane writes on its Machines, and lists as their readiness gates."""
+NOT_REPORTED = ("Unknown", "NotYetReported", "Condition not yet reported")
+
 DELETION_OVERDUE = timedelta(minutes=15)
 """Time after which the Ready condition's message reports a deletion as slow."""
 
@@ -31,13 +37,26 @@ def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdic
     }
     found["NodeReady"], found["NodeHealthy"] = node
     if machine.pool.scope == "workers":
-        found["UpToDate"] = _up_to_date(machine)
+        found["UpToDate"] = up_to_date(machine)
+    else:
+        found |= _written_by_kubeadm(machine)
     ready = found["Ready"] = _ready(machine, found, now)
     found["Available"] = ("True", "Available", "") if ready[0] == "True" else ("False", "NotReady", "")
     since = machine.conditions["Ready"].since if machine.ready() else now
     if ready[0] == "True" and machine.pool.min_ready and (now - since).total_seconds() < machine.pool.min_ready:
         found["Available"] = ("False", MIN_READY, "")
     return found
+
+
+def readiness_gates(machine: MachineRecord) -> tuple[str, ...]:
+    """Return the further conditions that must be True for the Machine to be Ready."""
+    return KUBEADM_GATES if machine.pool.kind == "KubeadmControlPlane" else ()
+
+
+def _written_by_kubeadm(machine: MachineRecord) -> dict[str, Verdict]:
+    """Return the conditions that a KubeadmControlPlane has written, which the Machine controller leaves alone."""
+    found = {type_: machine.conditions.get(type_) for type_ in ("UpToDate", *readiness_gates(machine))}
+    return {type_: (each.status, each.reason, each.message) for type_, each in found.items() if each}
 
 
 def transition(old: dict[str, Condition], verdicts: dict[str, Verdict], now: datetime) -> dict[str, Condition]:
@@ -78,10 +97,10 @@ def _updating(machine: MachineRecord) -> Verdict:
 
 def _bootstrap(machine: MachineRecord) -> Verdict:
     if machine.infrastructure_gone:
-        return "False", "Deleted", "TalosConfig has been deleted"
+        return "False", "Deleted", f"{machine.config.kind} has been deleted"
     if machine.bootstrap_ready:
         return "True", "Ready", ""
-    return "False", "NotReady", "TalosConfig status.initialization.dataSecretCreated is false"
+    return "False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false"
 
 
 def _infrastructure(machine: MachineRecord) -> Verdict:
@@ -124,9 +143,14 @@ def _node_missing(machine: MachineRecord) -> Verdict:
         return "False", "NodeDeleted", f"Node {machine.node.name} has been deleted while the Machine still exists"
     if machine.deleted:
         return "Unknown", "NodeDoesNotExist", "Node does not exist"
+    return "Unknown", "InspectionFailed", awaited_node(machine)
+
+
+def awaited_node(machine: MachineRecord) -> str:
+    """Return the message for a Machine that has no Node yet."""
     if machine.infrastructure_ready:
-        return "Unknown", "InspectionFailed", f"Waiting for a Node with spec.providerID {provider_id(machine)} to exist"
-    return "Unknown", "InspectionFailed", "Waiting for MetalMachine to report spec.providerID"
+        return f"Waiting for a Node with spec.providerID {provider_id(machine)} to exist"
+    return "Waiting for MetalMachine to report spec.providerID"
 
 
 def _node_ready(node: Node) -> Verdict:
@@ -146,13 +170,13 @@ def _node_healthy(node: Node) -> Verdict:
     return "Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}"
 
 
-def _up_to_date(machine: MachineRecord) -> Verdict:
+def up_to_date(machine: MachineRecord) -> Verdict:
     wanted, has = machine.pool.template, machine.template
     differences = []
     if wanted.version != has.version:
         differences.append(f"* Version {has.version}, {wanted.version} required")
     if wanted.config != has.config:
-        differences.append("* TalosConfig is not up-to-date")
+        differences.append(f"* {machine.config.kind} is not up-to-date")
     if wanted.infrastructure != has.infrastructure:
         differences.append("* MetalMachine is not up-to-date")
     return ("False", "NotUpToDate", "\n".join(differences)) if differences else ("True", "UpToDate", "")
@@ -172,9 +196,20 @@ def _ready(machine: MachineRecord, found: dict[str, Verdict], now: datetime) -> 
             continue
         line = f"* {type_}:\n  {message}" if message.startswith("*") else f"* {type_}: {message}"
         (issues if status == "False" else unknown).append(line)
+    gates = {type_: found.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
+    for status, lines in (("False", issues), ("Unknown", unknown)):
+        lines += component_lines({type_: gate[2] for type_, gate in gates.items() if gate[0] == status})
     if issues:
         return "False", "NotReady", "\n".join(issues + unknown)
     return ("Unknown", "ReadyUnknown", "\n".join(unknown)) if unknown else ("True", "Ready", "")
+
+
+def component_lines(messages: dict[str, str]) -> list[str]:
+    """Return a line for each condition's message. The static pods share one line if all have the same message."""
+    pods = {messages.get(type_) for type_ in STATIC_PODS}
+    if len(pods) == 1:
+        messages = {"Control plane components" if key in STATIC_PODS else key: text for key, text in messages.items()}
+    return [f"* {name}: {text}" for name, text in messages.items()]
 
 
 def _deletion_summary(machine: MachineRecord, now: datetime) -> str:

@@ -9,6 +9,7 @@ Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,s
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import ETCD_LEAVING
+from guards.simulator.conditions import ETCD_MEMBER, HELD, STATIC_PODS
 from guards.simulator.deletion import delete, remove_node
 from guards.simulator.lifecycle import provision, stamp
 from guards.simulator.records import MachineRecord, Pool
@@ -43,8 +44,32 @@ def outdated_in(pool: Pool, machines: list[MachineRecord]) -> list[MachineRecord
 
 
 def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> MachineRecord:
-    """Return the machine that the provider deletes next."""
-    return min(_marked(outdated) or _marked(machines) or outdated or machines, key=lambda m: m.created)
+    """Return the machine that the provider deletes next.
+
+    Only a KubeadmControlPlane reports failing components, and it prefers such machines: see
+    selectMachineForInPlaceUpdateOrScaleDown in Cluster API v1.14.2.
+    """
+    eligible = _marked(outdated) or _marked(machines) or _failing(outdated) or outdated or machines
+    return min(eligible, key=lambda m: m.created)
+
+
+def add_hooks(world: State, machines: list[MachineRecord], hook: str) -> None:
+    """Add a provider's pre-terminate hook to every Machine that is not deleting yet."""
+    for machine in machines:
+        if machine.deleted is None and hook not in machine.annotations:
+            machine.annotations[hook] = ""
+            world.touch(machine)
+
+
+def waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRecord | None:
+    """Return the oldest deleting Machine, if it has been drained and waits for the provider's pre-terminate hook.
+
+    None if any deleting Machine lacks the hook, because only one at a time leaves etcd.
+    """
+    deleting = sorted((m for m in machines if m.deleted), key=lambda m: (m.deleted, m.name))
+    if not deleting or any(hook not in m.annotations for m in deleting) or deleting[0].deleting != HELD:
+        return None
+    return deleting[0]
 
 
 def surge_of(pool: Pool) -> int:
@@ -81,6 +106,12 @@ def _marked(machines: list[MachineRecord]) -> list[MachineRecord]:
     return [m for m in machines if DELETE_MACHINE in m.annotations]
 
 
+def _failing(machines: list[MachineRecord]) -> list[MachineRecord]:
+    """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
+    components = (*STATIC_PODS, ETCD_MEMBER)
+    return [m for m in machines if any(c in m.conditions and m.conditions[c].status == "False" for c in components)]
+
+
 def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
     """Return whether etcd has exactly one member for each machine that is not being removed, and all are running
     voters.
@@ -102,7 +133,7 @@ def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more
         "replicas": len(machines),
         "ready": ready,
         "unavailable": max(pool.replicas - ready, 0),
-        "version": min((m.template.version for m in machines), default=pool.template.version, key=_parts),
+        "version": lowest_version(pool, machines),
         "etcd": etcd_healthy(world, machines) and world.workload_reachable,
         **more,
     }
@@ -111,6 +142,16 @@ def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more
     if fresh != pool.status or pool.observed != pool.generation:
         pool.status, pool.observed = fresh, pool.generation
         world.touch(pool)
+    copy_to_cluster(world, pool, machines)
+
+
+def lowest_version(pool: Pool, machines: list[MachineRecord]) -> str:
+    """Return a control plane's `status.version`."""
+    return min((m.template.version for m in machines), default=pool.template.version, key=_parts)
+
+
+def copy_to_cluster(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
+    """Update the counters that the Cluster copies from its control plane."""
     copied = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(m.up_to_date for m in machines)}
     if copied != world.cluster.control_plane_status:
         world.cluster.control_plane_status = copied

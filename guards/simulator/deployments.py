@@ -10,6 +10,7 @@ import hashlib
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import DESIRED_REPLICAS
+from guards.simulator.back_off import back_off
 from guards.simulator.deletion import delete
 from guards.simulator.lifecycle import provision, stamp
 from guards.simulator.records import MachineRecord, Pool, SetRecord
@@ -17,8 +18,6 @@ from guards.simulator.rolling_update import Size, planned_replicas
 from guards.simulator.state import State
 
 REVISION = "machinedeployment.clusters.x-k8s.io/revision"
-RESYNC = 600.0
-"""Seconds between periodic reconciles, which cap the back-off."""
 PREFLIGHT_RETRY = 15.0
 """Seconds until a MachineSet that failed its preflight checks is reconciled again."""
 
@@ -32,7 +31,7 @@ def reconcile_deployment(world: State, pool: Pool) -> None:
     for machine_set in sets_of(world, pool):
         if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
             _scale(world, machine_set)
-            _update(world, machine_set, _counters(machines_of(world, machine_set)))
+            _update(world, machine_set, counters(machines_of(world, machine_set)))
     if not world.is_paused(pool):
         _write_status(world, pool)
 
@@ -56,7 +55,7 @@ def current_set(world: State, pool: Pool) -> SetRecord | None:
     if _backs_off(world, pool, [_size(world, s) for s in sets]):
         return None
     if not world.admission.admits_current(pool, _set_name(pool)):
-        _rejected(world, pool)
+        back_off(world, pool)
         return None
     pool.watched = None
     if found is None:
@@ -115,7 +114,7 @@ def _roll(world: State, pool: Pool, current: SetRecord) -> None:
         if (replicas, str(pool.replicas)) == (machine_set.replicas, machine_set.annotations.get(DESIRED_REPLICAS)):
             continue
         if not world.admission.admits_replicas(machine_set, replicas, _ready(machines_of(world, machine_set))):
-            _rejected(world, pool)
+            back_off(world, pool)
             return
         _set_replicas(world, machine_set, replicas)
     pool.failures = 0
@@ -139,12 +138,6 @@ def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
         return True
     pool.watched = watched
     return False
-
-
-def _rejected(world: State, pool: Pool) -> None:
-    delay = 1 + 0.005 * 2 ** min(pool.failures, 20)
-    pool.failures += 1
-    world.requeue(pool, min(delay, RESYNC - world.engine.seconds % RESYNC))
 
 
 def _set_replicas(world: State, machine_set: SetRecord, replicas: int) -> None:
@@ -189,12 +182,12 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
 def _blocked(world: State, machine_set: SetRecord) -> str | None:
     """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
 
-    The checks fail while the control plane is upgrading or is on a lower minor version.
+    The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
     """
     control_plane = world.control_plane
     if control_plane.status.get("version", control_plane.template.version) != control_plane.template.version:
         return (
-            f"TalosControlPlane {world.namespace}/{control_plane.name} is upgrading "
+            f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
             '("ControlPlaneIsStable" preflight check failed)'
         )
     wanted, served = machine_set.template.version, control_plane.template.version
@@ -203,6 +196,12 @@ def _blocked(world: State, machine_set: SetRecord) -> str | None:
             f"MachineSet version ({wanted[1:]}) and ControlPlane version ({served[1:]}) do not conform to the "
             "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
             '("KubernetesVersionSkew" preflight check failed)'
+        )
+    if machine_set.deployment.bootstrap == "KubeadmConfig" and _minor(wanted) != _minor(served):
+        return (
+            f"MachineSet version ({wanted[1:]}) and ControlPlane version ({served[1:]}) do not conform to kubeadm "
+            "version skew policy as kubeadm only supports joining with the same major+minor version as the control "
+            'plane ("KubeadmVersionSkew" preflight check failed)'
         )
     return None
 
@@ -218,10 +217,11 @@ def _write_status(world: State, pool: Pool) -> None:
     before = pool.observed
     if not pool.failures:
         pool.observed = pool.generation
-    _update(world, pool, _counters(machines) | {"updated": len(current)}, force=pool.observed != before)
+    _update(world, pool, counters(machines) | {"updated": len(current)}, force=pool.observed != before)
 
 
-def _counters(machines: list[MachineRecord]) -> dict[str, object]:
+def counters(machines: list[MachineRecord]) -> dict[str, object]:
+    """Return the replica counts of a pool or a MachineSet that has these machines."""
     up_to_date = sum(m.conditions["UpToDate"].status == "True" for m in machines if "UpToDate" in m.conditions)
     return {
         "replicas": len(machines),
@@ -231,8 +231,8 @@ def _counters(machines: list[MachineRecord]) -> dict[str, object]:
     }
 
 
-def _update(world: State, record: Pool | SetRecord, counters: dict[str, object], *, force: bool = False) -> None:
-    fresh = record.status | counters
+def _update(world: State, record: Pool | SetRecord, counts: dict[str, object], *, force: bool = False) -> None:
+    fresh = record.status | counts
     if force or fresh != record.status:
         record.status = fresh
         world.touch(record)

@@ -6,15 +6,16 @@ from dataclasses import replace
 from guards.simulator import lifecycle
 from guards.simulator.deployments import create_set
 from guards.simulator.records import ClusterRecord, Condition, Pool, Record, Template
-from guards.simulator.state import State
+from guards.simulator.state import KUBEADM, State
 
 INITIAL = Template(version="v1.35.0", config="1", infrastructure="metal-1")
 
 
 def found_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
+    kind = "KubeadmControlPlane" if world.provider == KUBEADM else "TalosControlPlane"
     cluster = ClusterRecord(
         kind="Cluster", name=name, uid=world.uid("Cluster", name), created=world.wall(), control_plane=control_plane,
-        probe=Condition("True", "ProbeSucceeded", "", world.wall()),
+        control_plane_kind=kind, probe=Condition("True", "ProbeSucceeded", "", world.wall()),
     )  # fmt: skip
     cluster.labels["cluster.x-k8s.io/cluster-name"] = name
     world.add(cluster)
@@ -23,7 +24,7 @@ def found_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
 
 def found_control_plane(world: State, replicas: int, version: str) -> Pool:
     template = replace(INITIAL, version=version)
-    pool = _pool(world, "TalosControlPlane", world.cluster.control_plane, replicas, template)
+    pool = _pool(world, world.cluster.control_plane_kind, world.cluster.control_plane, replicas, template)
     _settle(world, pool, pool)
     return pool
 
@@ -40,7 +41,7 @@ def _pool(world: State, kind: str, name: str, replicas: int, template: Template)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name}
     pool = Pool(
         kind=kind, name=name, uid=world.uid(kind, name), created=world.wall(), labels=labels, owner=world.cluster,
-        replicas=replicas, template=template,
+        replicas=replicas, template=template, bootstrap="KubeadmConfig" if world.provider == KUBEADM else "TalosConfig",
     )  # fmt: skip
     world.add(pool)
     world.add_templates(pool)

@@ -31,11 +31,11 @@ RETRY = 10.0
 
 
 def stamp(world: State, pool: Pool, template: Template, owner: Record) -> MachineRecord:
-    """Create a Machine with its TalosConfig and infrastructure machine. No server is assigned yet."""
+    """Create a Machine with its bootstrap configuration and infrastructure machine. No server is assigned yet."""
     name = world.next_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
-    alone = pool.scope == "workers"  # MachineSets give all three objects one name, CACPPT does not
-    config = world.record("TalosConfig", name if alone else f"{name}-config", labels)
+    alone = pool.kind != "TalosControlPlane"  # Cluster API gives all three objects one name, CACPPT does not
+    config = world.record(pool.bootstrap, name if alone else f"{name}-config", labels)
     infrastructure = world.record("MetalMachine", name if alone else f"{name}-metal", labels)
     machine = MachineRecord(
         kind="Machine", name=name, uid=world.uid("Machine", name), created=world.wall(), labels=labels, owner=owner,
@@ -205,6 +205,12 @@ def _node_verdicts(world: State, machine: MachineRecord) -> tuple[Verdict, Verdi
     lost_at = world.cluster.contact_lost_at
     if lost_at is None:
         return node_verdicts(machine)
-    if world.now() - lost_at <= CONDITIONS_GRACE and (last := kept(machine)) is not None:
+    if not has_lost_contact(world) and (last := kept(machine)) is not None:
         return last
     return connection_down(lost_at)
+
+
+def has_lost_contact(world: State) -> bool:
+    """Return whether the workload cluster has been unreachable for so long that Cluster API reports ConnectionDown."""
+    lost_at = world.cluster.contact_lost_at
+    return lost_at is not None and world.now() - lost_at > CONDITIONS_GRACE

@@ -36,9 +36,9 @@ class Template:
 
     version: str
     config: str
-    """The identifier of the machine's Talos configuration.
+    """The identifier of the machine's bootstrap configuration.
 
-    For a worker, it is the name of the TalosConfigTemplate. For a control-plane machine, it is the revision of the
+    For a worker, it is the name of the bootstrap template. For a control-plane machine, it is the revision of the
     inline configuration.
     """
     infrastructure: str
@@ -58,6 +58,7 @@ class Condition:
 @dataclass(slots=True, kw_only=True, eq=False)
 class ClusterRecord(Record):
     control_plane: str
+    control_plane_kind: str
     paused: bool = False
     contact_lost_at: datetime | None = None
     """Time at which Cluster API lost contact with the workload cluster's API server. None while it is reachable."""
@@ -69,17 +70,19 @@ class ClusterRecord(Record):
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Pool(Record):
-    """A TalosControlPlane or a MachineDeployment."""
+    """A TalosControlPlane, a KubeadmControlPlane or a MachineDeployment."""
 
     replicas: int
     template: Template
+    bootstrap: str = "TalosConfig"
+    """The kind of its machines' bootstrap configuration: TalosConfig or KubeadmConfig."""
     max_surge: int | str | None = 0
     max_unavailable: int | str | None = 1
     strategy: str = "RollingUpdate"
     drain_timeout: float = math.inf
     """The node drain timeout in seconds. MachineDeployments only."""
     paused: bool = False
-    """The MachineDeployment's spec.paused. A TalosControlPlane is paused only by annotation."""
+    """The MachineDeployment's spec.paused. A control plane is paused only by annotation."""
     deletion_order: str = ""
     """Random (the default), Oldest or Newest; MachineDeployments only."""
     min_ready: int = 0
@@ -89,18 +92,24 @@ class Pool(Record):
     changed: datetime | None = None
     """When a commit last changed the spec."""
     failures: int = 0
-    """Number of consecutive reconciles of this pool whose requests the admission policy rejected."""
+    """Number of consecutive reconciles of this pool that have failed, as when the admission policy rejects a write."""
     retry_at: float = -math.inf
     """The simulated second of the controller's next retry."""
+    not_before: float = -math.inf
+    """The simulated second until which the controller's rate limit defers a reconcile. KubeadmControlPlanes only."""
     watched: object = None
     """A snapshot of the objects that the pool's controller watches, taken at its last reconcile.
 
     If they change, the controller reconciles without waiting for its back-off.
     """
+    conditions: dict[str, Condition] = field(default_factory=dict)
+    """KubeadmControlPlanes only."""
+    condition_generations: dict[str, int] = field(default_factory=dict)
+    """The generation for which each of the `conditions` was last written."""
 
     @property
     def scope(self) -> str:
-        return "control-plane" if self.kind == "TalosControlPlane" else "workers"
+        return "workers" if self.kind == "MachineDeployment" else "control-plane"
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

@@ -3,9 +3,21 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from typing import Any, TypeVar
 
-from guards.kube.access import EVENT, INFRASTRUCTURE, READ, RUN_RULES, Kind, Rule, cluster_rules, pluralized, rules_for
+from guards.kube.access import (
+    CONTROL_PLANE,
+    EVENT,
+    INFRASTRUCTURE,
+    READ,
+    RUN_RULES,
+    Kind,
+    Rule,
+    cluster_rules,
+    pluralized,
+    rules_for,
+)
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.shared.naming import attention_lease_name, lease_name, permit_name
@@ -13,7 +25,7 @@ from guards.shared.values import Boot
 from guards.simulator import deletion, gaps, permits, stored, wire_community
 from guards.simulator.records import MachineRecord, Record
 from guards.simulator.render import render
-from guards.simulator.state import COMMUNITY
+from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.stored import Stored, render_stored
 from guards.simulator.wire import api_version
 from guards.simulator.world import World
@@ -31,7 +43,9 @@ OTHER_VERSIONS = {
 """API group and version of the kinds that no simulated controller manages."""
 CAPI_KINDS = frozenset(("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck"))
 TALOS_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplate"))
-PROVIDER_KINDS = TALOS_KINDS | {"MetalMachine", "MetalMachineTemplate"}
+KUBEADM_KINDS = frozenset(("KubeadmControlPlane", "KubeadmConfig", "KubeadmConfigTemplate"))
+METAL_KINDS = frozenset(("MetalMachine", "MetalMachineTemplate"))
+KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
 
 
 class Simulation(World):
@@ -71,6 +85,7 @@ class Simulation(World):
         """The `controlPlaneProvider` setting for which the simulated RBAC Role was generated."""
         self.at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
         """The Talos kinds that are served at v1beta1 as well as at v1alpha3."""
+        self._provider_kinds = METAL_KINDS | (KUBEADM_KINDS if self.provider == KUBEADM else TALOS_KINDS)
 
     # Clock
 
@@ -113,7 +128,7 @@ class Simulation(World):
     def discovered(self, group: str, name: str) -> Kind:
         self._reach()
         served, version = api_version(name, self.api).split("/")
-        if name not in PROVIDER_KINDS or group != served:
+        if name not in self._provider_kinds or group != served:
             raise NotServed(f"{name}: {group} is served without this kind")
         return Kind(name, group, pluralized(name), (version,))
 
@@ -218,7 +233,7 @@ class Simulation(World):
             raise Unreachable("the management API did not answer: connection refused")
 
     def _served(self, kind: Kind) -> str:
-        if kind.name in CAPI_KINDS | PROVIDER_KINDS:
+        if kind.name in CAPI_KINDS | self._provider_kinds:
             group, version = api_version(kind.name, self.api).split("/")
         else:
             group, version = OTHER_VERSIONS.get(kind.name, ("", ""))
@@ -242,7 +257,8 @@ class Simulation(World):
             leases = tuple(lease_name(record.name) for record in self.all("Cluster"))
             leases += (attention_lease_name(self.cluster.name),) if self.enforce else ()
             names = (permit_name(self.cluster.name),) if self.enforce else ()
-            rules += cluster_rules(INFRASTRUCTURE_MACHINES, leases, remediator=self.remediator, permits=names)
+            role = partial(cluster_rules, INFRASTRUCTURE_MACHINES, leases, remediator=self.remediator, permits=names)
+            rules += role(providers=(KUBEADM_CONTROL_PLANE,)) if self.exported_for == KUBEADM else role()
             if self.exported_for == COMMUNITY:
                 rules += rules_for((EVENT,), READ)
         if namespace == RUN_NAMESPACE:

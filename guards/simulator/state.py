@@ -15,7 +15,7 @@ from guards.simulator.servers import Servers
 from guards.simulator.timing import Plan, Timings, plan_for
 
 PAUSED = "cluster.x-k8s.io/paused"
-SIDEROLABS, COMMUNITY = "talos", "talos-community"
+PROVIDERS = SIDEROLABS, COMMUNITY, KUBEADM = "talos", "talos-community", "kubeadm"
 """The simulated control-plane providers, by their names in the config file."""
 
 
@@ -125,7 +125,7 @@ class State(ABC):
     def add_templates(self, pool: Pool) -> None:
         """Create the templates that the pool refers to, unless they exist."""
         wanted = {"MetalMachineTemplate": pool.template.infrastructure}
-        wanted |= {"TalosConfigTemplate": pool.template.config} if pool.scope == "workers" else {}
+        wanted |= {f"{pool.bootstrap}Template": pool.template.config} if pool.scope == "workers" else {}
         for kind, name in wanted.items():
             if self.find(kind, name) is None:
                 self.add(self.record(kind, name, {}))
@@ -160,7 +160,7 @@ class State(ABC):
         return found if isinstance(found, MachineRecord) else None
 
     def pools(self) -> list[Pool]:
-        found = [*self.all("TalosControlPlane"), *self.all("MachineDeployment")]
+        found = [*self.all(self.cluster.control_plane_kind), *self.all("MachineDeployment")]
         return [pool for pool in found if isinstance(pool, Pool)]
 
     def pool(self, name: str) -> Pool:

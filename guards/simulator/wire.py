@@ -8,7 +8,7 @@ from guards.simulator.records import Condition, Pool, Record
 Object = dict[str, Any]
 
 CAPI = "cluster.x-k8s.io"
-CONTROL_PLANE_API = "controlplane.cluster.x-k8s.io/v1alpha3"
+CONTROL_PLANE_GROUP, CONTROL_PLANE_VERSION = "controlplane.cluster.x-k8s.io", "v1alpha3"
 BOOTSTRAP_GROUP, BOOTSTRAP_VERSION = "bootstrap.cluster.x-k8s.io", "v1alpha3"
 INFRASTRUCTURE_GROUP, INFRASTRUCTURE_VERSION = "infrastructure.cluster.x-k8s.io", "v1alpha3"
 
@@ -27,7 +27,11 @@ def instant(value: datetime) -> str:
 def api_version(kind: str, capi: str) -> str:
     """Return the apiVersion of a kind. `capi` is the version at which Cluster API's own kinds are served."""
     if kind == "TalosControlPlane":
-        return CONTROL_PLANE_API
+        return f"{CONTROL_PLANE_GROUP}/{CONTROL_PLANE_VERSION}"
+    if kind == "KubeadmControlPlane":
+        return f"{CONTROL_PLANE_GROUP}/{capi}"
+    if kind in ("KubeadmConfig", "KubeadmConfigTemplate"):
+        return f"{BOOTSTRAP_GROUP}/{capi}"
     if kind in ("TalosConfig", "TalosConfigTemplate"):
         return f"{BOOTSTRAP_GROUP}/{BOOTSTRAP_VERSION}"
     if kind in ("MetalMachine", "MetalMachineTemplate"):

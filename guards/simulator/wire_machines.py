@@ -1,6 +1,6 @@
 """Rendering of simulated Machines, TalosConfigs and MetalMachines as API objects."""
 
-from guards.simulator.conditions import provider_id
+from guards.simulator.conditions import provider_id, readiness_gates
 from guards.simulator.records import MachineRecord, Pool, Record, Template
 from guards.simulator.wire import (
     INFRASTRUCTURE_GROUP,
@@ -13,7 +13,7 @@ from guards.simulator.wire import (
 )
 
 TALOS = "v1.12.0"
-"""The Talos version of every simulated machine."""
+"""The Talos version of every simulated Talos machine."""
 CANARY = "SIMULATED-ADMIN-CREDENTIAL"
 """Placeholder for the admin talosconfig that the Talos bootstrap provider writes into a TalosConfig's status.
 
@@ -25,18 +25,18 @@ def machine(record: MachineRecord, capi: str, namespace: str) -> Object:
     return envelope(record, capi, namespace, _machine_spec(record, capi, namespace), _machine_status(record, capi))
 
 
-def template_spec(template: Template, cluster: str, capi: str, namespace: str) -> Object:
+def template_spec(template: Template, bootstrap: str, cluster: str, capi: str, namespace: str) -> Object:
     """Render the spec.template.spec of a MachineDeployment or MachineSet."""
     return {
         "clusterName": cluster,
         "version": template.version,
-        "bootstrap": {"configRef": reference("TalosConfigTemplate", template.config, capi, namespace)},
+        "bootstrap": {"configRef": reference(f"{bootstrap}Template", template.config, capi, namespace)},
         "infrastructureRef": reference("MetalMachineTemplate", template.infrastructure, capi, namespace),
     }
 
 
 def _machine_spec(record: MachineRecord, capi: str, namespace: str) -> Object:
-    bootstrap: Object = {"configRef": reference("TalosConfig", record.config.name, capi, namespace)}
+    bootstrap: Object = {"configRef": reference(record.config.kind, record.config.name, capi, namespace)}
     if record.bootstrap_ready:
         bootstrap["dataSecretName"] = f"{record.name}-bootstrap-data"
     spec: Object = {
@@ -47,6 +47,8 @@ def _machine_spec(record: MachineRecord, capi: str, namespace: str) -> Object:
     }
     if record.node_seen:
         spec["providerID"] = provider_id(record)
+    if gates := readiness_gates(record):
+        spec["readinessGates"] = [{"conditionType": type_} for type_ in gates]
     return spec
 
 
@@ -106,18 +108,19 @@ def _node_status(record: MachineRecord, capi: str) -> Object:
     reference_: Object = {"name": record.node_seen}
     if capi != "v1beta2":
         reference_ |= {"apiVersion": "v1", "kind": "Node", "uid": record.node.boot_id}
+    is_talos = record.config.kind == "TalosConfig"
     return {
         "nodeRef": reference_,
         "nodeInfo": {
             "architecture": "amd64",
             "bootID": record.node.boot_id,
             "containerRuntimeVersion": "containerd://2.1.4",
-            "kernelVersion": "6.12.43-talos",
+            "kernelVersion": "6.12.43-talos" if is_talos else "6.12.43",
             "kubeProxyVersion": "",
             "kubeletVersion": record.kubelet or record.template.version,
             "machineID": record.uid.replace("-", ""),
             "operatingSystem": "linux",
-            "osImage": f"Talos ({TALOS})",
+            "osImage": f"Talos ({TALOS})" if is_talos else "Debian GNU/Linux 13 (trixie)",
             "systemUUID": record.infrastructure.uid,
         },
     }

@@ -14,7 +14,7 @@ def cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     new = conditions(found, record.generation)
     spec: Object = {
         "infrastructureRef": reference("MetalCluster", record.name, capi, namespace),
-        "controlPlaneRef": reference("TalosControlPlane", record.control_plane, capi, namespace),
+        "controlPlaneRef": reference(record.control_plane_kind, record.control_plane, capi, namespace),
     }
     if record.paused:
         spec["paused"] = True
@@ -103,16 +103,16 @@ def machine_set(record: SetRecord, capi: str, namespace: str) -> Object:
 def _replicated(selector: str, replicas: int, record: Pool | SetRecord, capi: str, namespace: str) -> Object:
     cluster_name = record.labels["cluster.x-k8s.io/cluster-name"]
     labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": selector}
+    pool = record if isinstance(record, Pool) else record.deployment
     spec: Object = {
         "clusterName": cluster_name,
         "replicas": replicas,
         "selector": {"matchLabels": labels},
         "template": {
             "metadata": {"labels": labels},
-            "spec": template_spec(record.template, cluster_name, capi, namespace),
+            "spec": template_spec(record.template, pool.bootstrap, cluster_name, capi, namespace),
         },
     }
-    pool = record if isinstance(record, Pool) else record.deployment
     if order := pool.deletion_order:
         spec |= {"deletion": {"order": order}} if capi == "v1beta2" else {"deletePolicy": order}
     if pool.min_ready:

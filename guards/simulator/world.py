@@ -7,19 +7,24 @@ from typing import Any
 
 from guards.shared.naming import NUDGE_ANNOTATION
 from guards.simulator import lifecycle, permits
-from guards.simulator.community import add_hooks, reconcile_community
-from guards.simulator.control_plane import reconcile_control_plane
+from guards.simulator.admission import ETCD_HOOK, KUBEADM_HOOK
+from guards.simulator.community import reconcile_community
+from guards.simulator.control_plane import add_hooks, reconcile_control_plane
 from guards.simulator.deployments import reconcile_deployment, sets_of
 from guards.simulator.engine import Action
 from guards.simulator.founding import INITIAL, found_cluster, found_control_plane, found_workers
+from guards.simulator.kubeadm import reconcile_kubeadm
 from guards.simulator.records import MachineRecord, Pool
-from guards.simulator.state import COMMUNITY, SIDEROLABS, State
+from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, State
 from guards.simulator.timing import METAL, Timings
 
 START = datetime(2026, 1, 5, tzinfo=UTC)
 """The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
 HISTORY = 86_400.0
 """Age of the simulated cluster, in seconds, when the simulation starts."""
+CONTROLLERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
+HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
+"""The pre-terminate hooks of the providers that delete a Machine before they remove its etcd member."""
 
 
 class World(State):
@@ -47,9 +52,9 @@ class World(State):
         """Create a settled cluster.
 
         `workers` maps MachineDeployment names to replicas, and `paces` maps pool names to their own timings.
-        `control_plane` names the TalosControlPlane (default: the cluster's name plus `-cp`). `version` is the
+        `control_plane` names the control plane (default: the cluster's name plus `-cp`). `version` is the
         Kubernetes version of all machines. `enforce` installs the admission gate and the RolloutPermit. `provider` is
-        talos or talos-community.
+        talos, talos-community or kubeadm.
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
         self.engine.seconds = -HISTORY
@@ -59,13 +64,15 @@ class World(State):
         Tests and the `rehearse` command use them to measure the cluster's true state.
         """
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
+        self.enforce, self.provider = enforce, provider
         self.cluster = found_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self.control_plane = found_control_plane(self, control_planes, version)
         found_workers(self, {f"{cluster}-workers": 3} if workers is None else workers, version)
-        self.enforce, self.provider = enforce, provider
-        if provider == COMMUNITY:
-            add_hooks(self, self.machines(self.control_plane))
-            self.admission.gates_delete = True
+        if provider in HOOKS:
+            add_hooks(self, self.machines(self.control_plane), HOOKS[provider])
+            self.admission.gates_delete, self.admission.hook = True, HOOKS[provider]
+        if provider == KUBEADM:
+            self.reconcile(self.control_plane)  # the events so far are older than the last machine
         if enforce:
             permits.install(self)
         self.advance(-self.engine.seconds)
@@ -100,7 +107,7 @@ class World(State):
 
     def reconcile(self, pool: Pool) -> None:
         if pool.scope == "control-plane":
-            (reconcile_community if self.provider == COMMUNITY else reconcile_control_plane)(self, pool)
+            CONTROLLERS[self.provider](self, pool)
         else:
             reconcile_deployment(self, pool)
 

@@ -138,8 +138,9 @@ class Case:
 
     @property
     def is_simulated(self) -> bool:
-        """The simulator has one cluster with a Talos provider, and submits only its controllers' writes."""
-        owners = {"Machine": "TalosControlPlane", "MachineSet": "MachineDeployment"}
+        """The simulator has one cluster, and submits only its controllers' writes."""
+        control_plane = "KubeadmControlPlane" if self.on.provider == "kubeadm" else "TalosControlPlane"
+        owners = {"Machine": control_plane, "MachineSet": "MachineDeployment"}
         exists = self.subject.cluster == "a" and self.subject.owner[0] == owners[self.subject.kind]
         is_sent = type(self.write) is not Patch and self.write != Delete(by_provider=False)
-        return exists and is_sent and self.on.provider != "kubeadm"
+        return exists and is_sent

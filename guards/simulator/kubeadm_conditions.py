@@ -1,0 +1,154 @@
+"""The health conditions that the KubeadmControlPlane controller writes on its Machines, and their summaries.
+
+Source: cluster-api v1.14.2, controlplane/kubeadm/pkg/workload_cluster_conditions.go. Each docstring names its function.
+"""
+
+from guards.simulator.conditions import (
+    ETCD_MEMBER,
+    ETCD_POD,
+    KUBEADM_GATES,
+    NODE_LABELS,
+    STATIC_PODS,
+    Verdict,
+    awaited_node,
+    component_lines,
+    connection_down,
+    transition,
+    up_to_date,
+)
+from guards.simulator.lifecycle import has_lost_contact, observe
+from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.state import State
+
+ETCD_HEALTHY, COMPONENTS_HEALTHY = "EtcdClusterHealthy", "ControlPlaneComponentsHealthy"
+DELETING = ("False", "Deleting", "Machine is deleting")
+
+
+def inspect_machines(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
+    """Write the conditions of the Machines, and summarize them (reconcileControlPlaneAndMachinesConditions).
+
+    Without a connection to the workload cluster, the health conditions keep their values for a grace period.
+    """
+    for machine in machines:
+        if machine.conditions:  # the Machine controller writes the first status
+            _write(world, machine, {"UpToDate": up_to_date(machine)} | _health(world, machine))
+    if world.workload_reachable:
+        summaries = {
+            ETCD_HEALTHY: _summary(machines, (ETCD_MEMBER,), _members_without_machine(world, machines)),
+            COMPONENTS_HEALTHY: _summary(machines, STATIC_PODS, []),
+        }
+    else:
+        summaries = _without_contact(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
+    set_conditions(world, pool, summaries)
+
+
+def set_conditions(world: State, pool: Pool, verdicts: dict[str, Verdict]) -> None:
+    """Write these conditions of the KubeadmControlPlane for its current generation, and keep the others."""
+    fresh = pool.conditions | transition(pool.conditions, verdicts, world.wall())
+    generations = pool.condition_generations | dict.fromkeys(verdicts, pool.generation)
+    if (fresh, generations) != (pool.conditions, pool.condition_generations):
+        pool.conditions, pool.condition_generations = fresh, generations
+        world.touch(pool)
+
+
+def _write(world: State, machine: MachineRecord, verdicts: dict[str, Verdict]) -> None:
+    """Write conditions of a Machine. Its Ready condition follows later, because another controller computes it."""
+    fresh = machine.conditions | transition(machine.conditions, verdicts, world.wall())
+    if fresh != machine.conditions:
+        machine.conditions = fresh
+        world.touch(machine)
+        world.poke(machine.pool)
+        world.engine.after(machine.plan.notice, lambda: observe(world, machine))
+
+
+def _without_contact(world: State, types: tuple[str, ...]) -> dict[str, Verdict]:
+    lost_at = world.cluster.contact_lost_at
+    if lost_at is None or not has_lost_contact(world):
+        return {}
+    return dict.fromkeys(types, connection_down(lost_at)[0])
+
+
+def _health(world: State, machine: MachineRecord) -> dict[str, Verdict]:
+    if not world.workload_reachable:
+        return _without_contact(world, KUBEADM_GATES)
+    return _static_pods(machine) | {ETCD_MEMBER: _etcd_member(world, machine)}
+
+
+def _static_pods(machine: MachineRecord) -> dict[str, Verdict]:
+    """Return the conditions of the static pods and of the Node's labels (UpdateStaticPodConditions).
+
+    A Node that is NotReady does not affect them. They are Unknown only if the kubelet is silent.
+    """
+    node, everything = machine.node, (NODE_LABELS, *STATIC_PODS)
+    labelled = {NODE_LABELS: ("True", "Set", "")}
+    if machine.deleted:
+        has_node = node is not None and machine.node_seen and not node.removed
+        return dict.fromkeys(everything, DELETING) | (labelled if has_node else {})
+    if node is None or not machine.node_seen:
+        return dict.fromkeys(everything, _not_inspected(awaited_node(machine)))
+    if node.removed:
+        return dict.fromkeys(everything, _not_inspected(f"Node {node.name} does not exist"))
+    if node.status == "Unknown":
+        return dict.fromkeys(everything, _not_inspected(f"Node {node.name} is unreachable"))
+    if node.off:
+        return {}  # nothing updates the status of the pods until Kubernetes notices the silence
+    if not machine.booted:
+        starting = ("False", "Provisioning", "Waiting for startup or readiness probes")
+        return labelled | dict.fromkeys(STATIC_PODS, starting)
+    failed = {ETCD_POD: ("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
+    return labelled | dict.fromkeys(STATIC_PODS, ("True", "Running", "")) | failed
+
+
+def _etcd_member(world: State, machine: MachineRecord) -> Verdict:
+    """Return EtcdMemberHealthy (updateManagedEtcdConditions, compareMachinesAndMembers).
+
+    The controller asks one member for the list of all. So a voter counts as healthy even if it is down.
+    """
+    member = world.etcd.member_of(machine)
+    if machine.node_seen and member is None and world.etcd.has_quorum:
+        return "False", "NotHealthy", f"Etcd doesn't have an etcd member for Node {machine.node_seen}"
+    if machine.deleted:
+        return DELETING
+    if not machine.node_seen:
+        return _not_inspected(awaited_node(machine))
+    if member is None or not world.etcd.has_quorum:
+        return _not_inspected("Failed to get etcd members: context deadline exceeded")
+    if member.learner:
+        return "False", "NotHealthy", "Waiting for learner etcd member to be promoted"
+    if alarms := [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]:
+        return "False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}"
+    return "True", "Healthy", ""
+
+
+def _not_inspected(message: str) -> Verdict:
+    return "Unknown", "InspectionFailed", message
+
+
+def _members_without_machine(world: State, machines: list[MachineRecord]) -> list[str]:
+    nodes = {machine.node_seen for machine in machines}
+    names = [member.name for member in world.etcd.members if member.name not in nodes]
+    return [f"* Etcd member {name} does not have a corresponding Machine" for name in names]
+
+
+def _summary(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> Verdict:
+    """Summarize conditions of the Machines for the KubeadmControlPlane (aggregateConditionsFromMachinesToKCP)."""
+    statuses = {"False"} if errors else set()
+    names_by_message: dict[str, list[str]] = {}
+    for machine in machines:
+        unmet = {}
+        for type_ in types:
+            found = machine.conditions.get(type_)
+            # A machine that has no providerID yet does not make the summary Unknown.
+            if found and (found.status == "False" or (found.status == "Unknown" and machine.infrastructure_ready)):
+                statuses.add(found.status)
+                unmet[type_] = found.message
+        if unmet:
+            message = "\n".join(f"  {line}" for line in component_lines(unmet))
+            names_by_message.setdefault(message, []).append(machine.name)
+    lines = [
+        f"* {'Machines' if len(names) > 1 else 'Machine'} {', '.join(names)}:\n{message}"
+        for message, names in names_by_message.items()
+    ]
+    if "False" in statuses:
+        return "False", "NotHealthy", "\n".join(lines + errors)
+    return ("Unknown", "HealthUnknown", "\n".join(lines)) if statuses else ("True", "Healthy", "")

@@ -1,0 +1,47 @@
+"""The counters and the progress conditions in a KubeadmControlPlane's status.
+
+Source: cluster-api v1.14.2, controlplane/kubeadm/reconcilers/kubeadmcontrolplane/status.go, updateStatus.
+"""
+
+from guards.simulator.conditions import Verdict
+from guards.simulator.control_plane import copy_to_cluster, lowest_version
+from guards.simulator.deployments import counters
+from guards.simulator.kubeadm_conditions import set_conditions
+from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.state import State
+
+
+def write_status(
+    world: State, pool: Pool, machines: list[MachineRecord], waits_for: tuple[str, ...], *, failed: bool
+) -> None:
+    """Write the status at the end of a reconcile. `waits_for` is what its preflight checks have found unhealthy.
+
+    A failed reconcile leaves `observedGeneration` behind, so that happens whenever the gate holds a rollout.
+    """
+    progress = {"RollingOut": _rolling_out(machines), "ScalingUp": _scaling_up(pool, machines, waits_for)}
+    set_conditions(world, pool, progress)
+    fresh = counters(machines) | {"version": lowest_version(pool, machines)}
+    observed = pool.observed if failed else pool.generation
+    if (fresh, observed) != (pool.status, pool.observed):
+        pool.status, pool.observed = fresh, observed
+        world.touch(pool)
+    copy_to_cluster(world, pool, machines)
+
+
+def _rolling_out(machines: list[MachineRecord]) -> Verdict:
+    found = [machine.conditions["UpToDate"] for machine in machines if "UpToDate" in machine.conditions]
+    messages = [each.message for each in found if each.status == "False"]
+    if not messages:
+        return "False", "NotRollingOut", ""
+    reasons = {line for message in messages for line in message.splitlines()}
+    ordered = sorted(reasons, key=lambda line: (not line.startswith("* Version"), line))
+    return "True", "RollingOut", "\n".join((f"Rolling out {len(messages)} not up-to-date replicas", *ordered))
+
+
+def _scaling_up(pool: Pool, machines: list[MachineRecord], waits_for: tuple[str, ...]) -> Verdict:
+    if len(machines) >= pool.replicas:
+        return "False", "NotScalingUp", ""
+    message = f"Scaling up from {len(machines)} to {pool.replicas} replicas"
+    if waits_for:
+        message += " is blocked because:" + "".join(f"\n* waiting for {what} to become healthy" for what in waits_for)
+    return "True", "ScalingUp", message

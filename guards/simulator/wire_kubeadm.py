@@ -1,0 +1,51 @@
+"""Rendering of simulated KubeadmControlPlanes and KubeadmConfigs as API objects, at v1beta2 or v1beta1."""
+
+from guards.simulator.records import MachineRecord, Pool, Record
+from guards.simulator.wire import Object, conditions, envelope, reference
+
+
+def control_plane(record: Pool, capi: str, namespace: str) -> Object:
+    strategy: Object = {"type": record.strategy}
+    if record.max_surge is not None:
+        strategy["rollingUpdate"] = {"maxSurge": record.max_surge}
+    machine = {"infrastructureRef": reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)}
+    spec: Object = {
+        "replicas": record.replicas,
+        "version": record.template.version,
+        "kubeadmConfigSpec": _config_spec(record.template.config),
+    }
+    if capi == "v1beta2":
+        spec |= {"rollout": {"strategy": strategy}, "machineTemplate": {"spec": machine}}
+    else:
+        spec |= {"rolloutStrategy": strategy, "machineTemplate": machine}
+    return envelope(record, capi, namespace, spec, _status(record, capi))
+
+
+def _status(record: Pool, capi: str) -> Object:
+    facts = record.status
+    new: Object = {
+        "readyReplicas": facts["ready"],
+        "availableReplicas": facts["available"],
+        "upToDateReplicas": facts["upToDate"],
+        "conditions": [
+            each | {"observedGeneration": record.condition_generations[each["type"]]}
+            for each in conditions(record.conditions, record.observed)
+        ],
+    }
+    status: Object = {"replicas": facts["replicas"], "version": facts["version"], "observedGeneration": record.observed}
+    if capi == "v1beta2":
+        return status | new | {"initialization": {"controlPlaneInitialized": True}}
+    old = {"initialized": True, "ready": True, "readyReplicas": facts["ready"], "updatedReplicas": facts["upToDate"]}
+    return status | old | {"v1beta2": new}
+
+
+def config(record: Record, capi: str, namespace: str) -> Object:
+    owner = record.owner
+    assert isinstance(owner, MachineRecord)
+    status = {"dataSecretName": f"{owner.name}-bootstrap-data"} if owner.bootstrap_ready else {}
+    return envelope(record, capi, namespace, _config_spec(owner.template.config), status)
+
+
+def _config_spec(revision: str) -> Object:
+    """Return a KubeadmConfig spec that differs exactly when `revision` does."""
+    return {"preKubeadmCommands": [f"echo revision {revision}"]}
