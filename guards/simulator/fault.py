@@ -81,6 +81,11 @@ class Fault:
         return replace(self, parameters=parameters)
 
     @property
+    def needs_talos(self) -> bool:
+        """True if the fault is about remediation, which uses the Talos API, or about one of the Talos providers."""
+        return self.remediates or "controlPlaneProvider" in self.parameters
+
+    @property
     def label(self) -> str:
         """Return the fault's summary, followed by its rule ID if it has one.
 

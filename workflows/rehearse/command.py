@@ -164,14 +164,14 @@ def _compare(watch: "Play", enforce: "Play") -> int:
 
 def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
     """Return the description of the cluster to simulate, and write it to the snapshot file `save` if that is given."""
-    from guards.simulator.state import COMMUNITY, SIDEROLABS
+    from guards.simulator.state import PROVIDERS
     from workflows.rehearse import blueprint
 
     cluster = source.blueprint()
-    if (provider := cluster.control_plane_provider) not in (None, SIDEROLABS, COMMUNITY):
+    if (provider := cluster.control_plane_provider) not in (None, *PROVIDERS):
         raise Problem(
             Exit.REFUSED,
-            f"{cluster.cluster} has controlPlaneProvider {provider}; only {SIDEROLABS} and {COMMUNITY} can be "
+            f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be "
             f"simulated. Next: capi-rollout plan --cluster {cluster.namespace}/{cluster.cluster}",
         )
     if save is not None:

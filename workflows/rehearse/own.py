@@ -9,7 +9,7 @@ from guards.simulator.catalogue import FAULTS
 from guards.simulator.fault import Fault, Stage, newcomer
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
-from guards.simulator.state import COMMUNITY, SIDEROLABS
+from guards.simulator.state import KUBEADM, SIDEROLABS
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
 from workflows.rehearse.play import Play, acts, flags, run_parameters, scenario_play
 
@@ -88,6 +88,8 @@ def commit_play(
 def _struck(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Struck:
     name, _, where = text.partition("@")
     fault, places = _fault_of(name), _places(blueprint)
+    if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
+        raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
     if where and where not in places:
         near = did_you_mean(where, places) or f", known: {', '.join(places)}"
         raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {where!r}{near}")
@@ -156,8 +158,8 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
         "enforce": str(bool(blueprint.enforce)).lower(),
         "workerOrder": ",".join(p.name for p in blueprint.workers),
     }
-    if blueprint.control_plane_provider == COMMUNITY:
-        found["controlPlaneProvider"] = COMMUNITY
+    if blueprint.control_plane_provider:
+        found["controlPlaneProvider"] = blueprint.control_plane_provider
     if blueprint.canary:
         found["canary"] = blueprint.canary
     if blueprint.exempt:

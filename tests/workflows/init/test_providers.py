@@ -141,8 +141,8 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
     assert (entry["name"], entry["rollout"]["strategy"]["rollingUpdate"]["maxUnavailable"]) == ("gpu", 1)
 
 
-@pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 3), ("other", 3)])
-def test_rehearse_command_refuses_control_plane_providers_other_than_talos(
+@pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 0), ("other", 3)])
+def test_rehearse_command_refuses_only_an_unsupported_control_plane(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:
     offline(run, folder, provider)

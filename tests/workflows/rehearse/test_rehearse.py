@@ -236,6 +236,25 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     assert again.stdout.splitlines()[:-1] == result.stdout.splitlines()[:-1], "the same without the cluster"
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize("flags", ["--enforce", "--no-enforce", "--enforce --api v1beta1"])
+def test_kubeadm_cluster_is_simulated_with_a_kubeadm_control_plane(run: Run, folder: Path, flags: str) -> None:
+    path = written(folder, SNAPSHOT | {"controlPlaneProvider": "kubeadm", "workers": [{"name": "one", "replicas": 1}]})
+    result = run("rehearse", "--snapshot", str(path), "--log", *flags.split())
+    assert result.exit_code == Exit.DONE, result.output
+    assert "KubeadmControlPlane prod: 3 of 3 to replace" in result.stdout
+    assert "kcp-cleanup" in result.stdout
+    assert "Talos" not in result.stdout
+
+
+@pytest.mark.parametrize("fault", ["reboot-heals", "quorum-hold"])
+def test_fault_that_needs_talos_is_refused_for_a_kubeadm_cluster(run: Run, folder: Path, fault: str) -> None:
+    path = written(folder, SNAPSHOT | {"controlPlaneProvider": "kubeadm"})
+    result = run("rehearse", "--snapshot", str(path), "--fault", fault)
+    assert result.exit_code == Exit.USAGE
+    assert f"--fault {fault}: needs a Talos cluster" in result.stderr
+
+
 def test_mistyped_cluster_names_the_config_file_and_the_closest_cluster(run: Run) -> None:
     result = run("rehearse", "--site", "rollout.yaml", "--cluster", "homelb")
     assert result.exit_code == Exit.USAGE
