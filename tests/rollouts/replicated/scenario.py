@@ -115,6 +115,14 @@ class Scenario:
 
 
 def draw(seed: int) -> Scenario:
+    scenario = draw_with_talos(seed)
+    # The simulated KubeadmControlPlane does not update in place.
+    if not scenario.in_place and Random(f"kubeadm {seed}").random() < 0.25:
+        return replace(scenario, provider="kubeadm")
+    return scenario
+
+
+def draw_with_talos(seed: int) -> Scenario:
     scenario, random = draw_with_sound_storage(seed), Random(f"storage {seed}")
     chance = random.random()
     if scenario.copies and chance < 0.2:

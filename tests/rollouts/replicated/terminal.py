@@ -25,7 +25,8 @@ from guards.simulator.simulation import RUN_NAMESPACE
 from tests.rollouts.replicated.cluster import SlowCluster
 from workflows.cli import app
 
-KINDS = {kind.lower(): kind for kind in ("Cluster", "Machine", "MachineSet", "MachineDeployment", "TalosControlPlane")}
+POOLS = ("MachineDeployment", "TalosControlPlane", "KubeadmControlPlane")
+KINDS = {kind.lower(): kind for kind in ("Cluster", "Machine", "MachineSet", *POOLS)}
 _program = cache(lambda: get_command(app))
 
 

@@ -18,6 +18,7 @@ from tests.rollouts.replicated.scenario import (
     Scenario,
     draw,
     draw_with_sound_storage,
+    draw_with_talos,
     draw_without_outage,
 )
 from tests.rollouts.replicated.trace import clock, describe, timeline
@@ -111,7 +112,7 @@ def test_operator_gets_out_of_an_outage_that_few_seeds_reach(seed: int) -> None:
 @pytest.mark.thorough
 @pytest.mark.parametrize("seed", [pytest.param(39, id="closing its record"), pytest.param(134, id="inspecting it")])
 def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int) -> None:
-    assert_no_violation(draw(seed))
+    assert_no_violation(draw_with_talos(seed))
 
 
 @pytest.mark.thorough
