@@ -5,14 +5,17 @@
 | delay of the policy's cache | 6 |
 | freshness | 10 |
 | late write | 34 |
-| grace | 40 |
+| both of these together | 40 |
 | Lease duration | 60 |
+| grace after a revocation | 80 |
 | permit lifetime | 85 |
 """
 
 from tests.rollouts.schedules.schedule import Fault, Handover
 
-HANDOVERS = (Handover("control-plane", "talos"), Handover("workers", "talos"))
+TALOS, KUBEADM = Handover("control-plane", "talos"), Handover("control-plane", "kubeadm")
+WORKERS = Handover("workers", "talos")
+HANDOVERS = (TALOS, KUBEADM, WORKERS)
 
 DELAYS = {
     "kill": (2, 84, 86),
@@ -23,7 +26,7 @@ DELAYS = {
     "outlives-deletion": (59, 63),
     "outlives-takeover": (0, 10.5),
     "late-write": (9.5, 14.5, 33.5, 34.5, 41, 86),
-    "late-removal": (33.5, 34.5, 41, 86),
+    "late-removal": (33.5, 34.5, 79, 81),
     "stale-cache": (5.5, 6.5, 41, 86),
 }
 TARGETS = {

@@ -9,10 +9,10 @@ Placed = tuple[str, str, float | str]
 
 def placed(handover: Handover, *faults: Placed) -> Schedule:
     """Put each fault at the first such point that does not precede the previous fault."""
-    schedule, earliest = Schedule(handover), 0
+    schedule, number = Schedule(handover), 0
     for place, kind, value in faults:
         name = place.removeprefix("before ")
         names = [point.name for point in play(schedule).points]
-        earliest = names.index(name, earliest) - (name != place)
-        schedule = schedule.plus(earliest, Fault(kind, value))
+        number = names.index(name, number) - (name != place)
+        schedule = schedule.plus(number, Fault(kind, value))
     return schedule

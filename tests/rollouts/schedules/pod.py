@@ -54,7 +54,7 @@ class Pod:
 
     def update(self, kind, namespace, body):
         send = partial(self._cluster.update, kind, namespace, body)
-        return self._request(f"update {kind.name}", partial(self._write, kind, body, send, bool))
+        return self._request(f"update {kind.name}", partial(self._write, kind, namespace, body, send, bool))
 
     def update_status(self, kind, namespace, body, *, dry_run=False):
         cluster = self._cluster
@@ -63,12 +63,12 @@ class Pod:
             return self._request("probe", send)
         judge = partial(cluster.oracle.stored, Sent(cluster.seconds, self._run, self._templates))
         name = _purpose(cluster.admission.revisions[-1].status, body["status"])
-        return self._request(name, partial(self._write, kind, body, send, judge))
+        return self._request(name, partial(self._write, kind, namespace, body, send, judge))
 
-    def _write(self, kind, body: dict, send: Callable[[], dict], on_stored: Callable[[], object]) -> dict | LateWrite:
+    def _write(self, kind, namespace: str, body: dict, send: Callable, on_stored: Callable) -> dict | LateWrite:
         for fault in self._cluster.due:
             if fault.kind == "late-write":
-                return LateWrite(self._cluster, kind, body, fault.value, on_stored)
+                return LateWrite(self._cluster, kind, namespace, body, fault.value, on_stored)
         stored = send()
         on_stored()
         return stored

@@ -2,13 +2,12 @@
 
 import pytest
 
+from tests.rollouts.schedules.catalogue import WORKERS
 from tests.rollouts.schedules.placing import placed
 from tests.rollouts.schedules.play import play
-from tests.rollouts.schedules.schedule import Handover
 
 pytestmark = pytest.mark.thorough
 
-WORKERS = Handover("workers", "talos")
 COMMIT = "grant", "commit", "cp"
 
 

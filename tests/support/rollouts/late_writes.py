@@ -19,10 +19,12 @@ PATIENCE = Limits().read
 class LateWrite:
     """An update of a Lease, or of the RolloutPermit's status, that a pod has sent."""
 
-    def __init__(self, cluster: Concurrent, kind, body: dict, seconds: float, on_stored: Callable[[], object]) -> None:
+    def __init__(
+        self, cluster: Concurrent, kind, namespace: str, body: dict, seconds: float, on_stored: Callable = bool
+    ) -> None:
         """Admit the write, or raise the API server's rejection. It is stored after `seconds`."""
         self._cluster, self._kind, self._body, self._on_stored = cluster, kind, deepcopy(body), on_stored
-        self._record = cluster.find(kind.name, body["metadata"]["name"])
+        self._record = cluster._existing(kind, namespace, body["metadata"]["name"])
         self._answer: dict | KubeError | None = None
         self._deadline = cluster.seconds + min(seconds, PATIENCE)
         self._check()

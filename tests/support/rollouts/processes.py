@@ -88,7 +88,6 @@ class Concurrent(Cluster):
 
     def spawn(self, body: Callable[[], object]) -> Process:
         """Create a process. It begins at its first `resume`."""
-        self._distribute_changes()
         self.processes.append(Process(self, body))
         return self.processes[-1]
 
@@ -108,16 +107,12 @@ class Concurrent(Cluster):
         changed = self.process.changed
 
         def has_event() -> bool:
-            self._distribute_changes()
+            for process in self.processes:
+                process.changed |= self.changed
+            self.changed.clear()
             return not changed.isdisjoint(self._watched)
 
         self.advance(seconds, has_event)
         woken = frozenset(kind for name, kind in self._watched.items() if name in changed)
         changed.clear()
         return woken
-
-    def _distribute_changes(self) -> None:
-        if self.processes:
-            for process in self.processes:
-                process.changed |= self.changed
-            self.changed.clear()
