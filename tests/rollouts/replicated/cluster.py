@@ -2,9 +2,11 @@
 
 import json
 import math
+from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from io import StringIO
 from random import Random
 from types import SimpleNamespace
@@ -18,9 +20,11 @@ from guards.simulator import LAB, Simulation
 from guards.simulator.records import Pool, Template
 from tests.rollouts.replicated.model.facts import STUCK_AFTER
 from tests.rollouts.replicated.scenario import Scenario
+from tests.rollouts.replicated.slow_api import SlowApi
 from tests.support.hooks.argo import AFTER, ALL, BEFORE, Call, Hooked, HookedRun
 from tests.support.rollouts.harness import Abandoned
 from tests.support.rollouts.kubelets import Connected
+from tests.support.rollouts.processes import Process
 from tests.support.simulator import strict
 
 SLOW = replace(LAB, provision=(30, 60), boot=(20, 40), ready=(10, 40), drain=(5, 40), shutdown=(10, 30))
@@ -34,7 +38,16 @@ class Stopped(BaseException):
     """Raised when `argo stop` ends the pod."""
 
 
-class SlowCluster(Hooked):
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """What is known about the write that granted a permit."""
+
+    sent: float
+    templates: dict[str, Template]
+    """The MachineDeployment templates that the pod had last read, by name."""
+
+
+class SlowCluster(SlowApi, Hooked):
     def __init__(self, scenario: Scenario) -> None:
         timings, settings = SLOW if scenario.slow_hardware else LAB, scenario.settings
         self.by_person = False
@@ -43,6 +56,10 @@ class SlowCluster(Hooked):
         """The number of writes to objects other than Leases and Events."""
         self.synchronized: timedelta | None = None
         """How far the API server's clock was ahead when the running pod started. None if no pod is running."""
+        self.old_pods: dict[Process, timedelta] = {}
+        """The pods that Argo has given up and that still run, each with its value of `synchronized`."""
+        self.pod_process: Process | None = None
+        """The running pod, if the scenario can let it live on. Otherwise pods need no process of their own."""
         self._rbac: dict[tuple[str, ...], bool] = {}
         hooks = ALL if scenario.seed % 3 == 0 else {phase: ALL[phase] for phase in (BEFORE, AFTER)}
         super().__init__(
@@ -67,8 +84,9 @@ class SlowCluster(Hooked):
         """The exception raised at every further request of the running pod. None while the pod is alive."""
         self.over = False
         """Set to end the simulation at the run's next wait."""
-        self.last_read: dict[str, Template] = {}
-        """The MachineDeployment templates that the run last read, by name."""
+        self.origins: dict[tuple, Origin] = {}
+        """By the `identity` of the permit."""
+        self._last_read: dict[Process | None, dict[str, Template]] = defaultdict(dict)
         self.listeners: list[Callable[[str], object]] = []
         self.on_log: Callable[[str], object] = lambda line: None
         self.hook_succeeds: Callable[[Call], bool] = lambda call: True
@@ -112,7 +130,8 @@ class SlowCluster(Hooked):
         return self.wall() - self.server_ahead()
 
     def server_ahead(self) -> timedelta:
-        return timedelta(0) if self.synchronized is None else self.ahead - self.synchronized
+        synchronized = self.old_pods.get(self.process, self.synchronized)
+        return timedelta(0) if synchronized is None else self.ahead - synchronized
 
     def announce(self, event: str) -> None:
         for listener in self.listeners:
@@ -126,20 +145,47 @@ class SlowCluster(Hooked):
         self.fate = fate
         self.announce("pod-lost")
         self.resync()  # ends the pod's wait
+        if self.pod_process and self.pod_process not in self.old_pods:
+            self.pod_process.kill()
+
+    def let_pod_live_on(self, seconds: float) -> None:
+        """Let the running pod, with its checks and heartbeats, go on for this time even if Argo gives it up."""
+        pod, monitor, heartbeats = self.pod_process, self._monitor, getattr(self, "_reader", None)
+
+        def tick() -> None:
+            if pod.has_ended:
+                return
+            for check in monitor.evaluators if monitor is not self._monitor else ():
+                monitor.evaluate(check)
+            if heartbeats:
+                heartbeats.refresh()
+            self.after(self.check_interval, tick)
+
+        self.old_pods[pod] = self.synchronized
+        self.after(seconds, pod.kill)
+        self.after(0, tick)
 
     def wait(self, seconds):
         self._raise_if_dead()
         self.announce("wait")
-        woken = Simulation.wait(self, seconds)
+        woken = self.wait_for_watches(seconds) if self.process else Simulation.wait(self, seconds)
         self._raise_if_dead()
         return woken
+
+    def update(self, kind, namespace, body):
+        if not self.by_person and self.stores_late():
+            return self.write_late(kind, namespace, body)
+        return super().update(kind, namespace, body)
 
     def update_status(self, kind, namespace, body, *, dry_run=False):
         permits = [each for each in body["status"].get("permits") or [] if "revokedAt" not in each]
         if dry_run and self.pod != "preflight":
             self.announce("probe")
-        elif not dry_run and {*map(identity, permits)} - {*map(identity, self.unrevoked if permits else ())}:
+        elif not dry_run and (new := {*map(identity, permits)} - {*map(identity, self.unrevoked if permits else ())}):
+            self.origins |= dict.fromkeys(new, Origin(self.seconds, dict(self._last_read[self.process])))
             self.announce("decision")
+        if not (dry_run or self.by_person) and self.stores_late():
+            return self.write_late(kind, namespace, body)
         return super().update_status(kind, namespace, body, dry_run=dry_run)
 
     def begin(self, phase: str, name: str, values: dict[str, str]) -> Call:
@@ -162,15 +208,19 @@ class SlowCluster(Hooked):
         if not self.by_person:
             self._raise_if_dead()
             self.advance(self._request_times.uniform(*self.scenario.request_time))
+            self.slow_down()
             self._raise_if_dead()
             super()._call()
 
     def _object(self, record):
         if record.kind == "MachineDeployment" and not self.by_person:
-            self.last_read[record.name] = record.template
+            self._last_read[self.process][record.name] = record.template
         return super()._object(record)
 
     def _raise_if_dead(self) -> None:
+        if self.process:
+            self.process.raise_if_killed()
+            return
         if self.over:
             raise Abandoned
         if self.fate:
@@ -283,6 +333,19 @@ class Workflow(HookedRun):
         if verb != "report":
             self.steps.append((verb, result, cluster.seconds))
         return result
+
+    def run_pod(self, verb: str, world):
+        cluster, step = self.cluster, partial(super().run_pod, verb, world)
+        if not any(each.kind == "old-pod" for each in cluster.scenario.disturbances):
+            return step()
+        pod = cluster.pod_process = cluster.spawn(step)
+        try:
+            pod.resume()
+            cluster.advance(math.inf, lambda: pod.has_ended or cluster.fate or cluster.over)
+        finally:
+            cluster.pod_process = None
+        cluster._raise_if_dead()
+        return pod.result
 
     def execute(self, seconds: float = math.inf) -> "Workflow":
         try:

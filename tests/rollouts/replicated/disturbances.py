@@ -11,6 +11,7 @@ from tests.rollouts.replicated.model.facts import ClockStep
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.repository import Repository, flaw_of, stores
 from tests.rollouts.replicated.scenario import NEW_POOL, Disturbance
+from tests.rollouts.replicated.slow_api import LATEST_WRITE
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, BEFORE, Call
@@ -407,3 +408,34 @@ class Disturber:
             return None
         self.cluster.end_pod(Killed)
         return f"loss of the {self.cluster.pod} pod"
+
+    def old_pod(self, random: Random) -> str | None:
+        """Let Argo give up a pod that lives on. Argo retries its step, or the run is stopped."""
+        cluster, run, seconds = self.cluster, self._workflow(), random.uniform(20, 300)
+        if cluster.pod in (None, "report") or cluster.fate or run is None:
+            return None
+        cluster.let_pod_live_on(seconds)
+        if random.random() < 0.7:
+            cluster.end_pod(Killed)
+        else:
+            run.stop_soon(0)
+        self._later(seconds, lambda: "end of the old pod")
+        return f"the {cluster.pod} pod lives on for {seconds:.0f}s{' after argo stop' if run.stopping else ''}"
+
+    # The API server
+
+    def slow_requests(self, random: Random) -> str:
+        return self._for_a_while("slow_requests", random)
+
+    def late_writes(self, random: Random) -> str:
+        return self._for_a_while("late_writes", random)
+
+    def _for_a_while(self, name: str, random: Random) -> str:
+        seconds, words = random.uniform(20, 200), name.replace("_", " ")
+        setattr(self.cluster, name, random)
+        self._later(seconds, lambda: setattr(self.cluster, name, None) or f"end of {words}")
+        return f"{words} for {seconds:.0f}s"
+
+    def late_removal(self, random: Random) -> str:
+        seconds = self.cluster.next_removal_delay = round(random.uniform(10, LATEST_WRITE), 3)
+        return f"the next write under a permit is stored {seconds:.0f}s late"

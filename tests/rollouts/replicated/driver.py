@@ -117,5 +117,7 @@ def simulate(scenario: Scenario, observe: Observer | None = None) -> World:
             world.roll_out()
         except Exception as error:
             world.history.crash = f"{error!r}\n{traceback.format_exc(limit=-4)}"
+        finally:
+            world.cluster.end_processes()
     world.recorder.finish()
     return world

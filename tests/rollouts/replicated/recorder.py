@@ -11,6 +11,7 @@ from tests.rollouts.replicated.cluster import SlowCluster, identity
 from tests.rollouts.replicated.model import facts
 from tests.rollouts.replicated.model.hooks import AFTER
 from tests.rollouts.replicated.repository import apply_spec, flaw_of, stores
+from tests.rollouts.replicated.slow_api import Admitted
 from tests.rollouts.replicated.storage import Storage
 
 
@@ -22,6 +23,7 @@ class Recorder:
     def __init__(self, cluster: SlowCluster) -> None:
         scenario = cluster.scenario
         self.cluster, self.history = cluster, facts.History(scenario.settings, connected=scenario.connected)
+        self.history.delays = cluster.delays
         self.notes: list[tuple[float, str]] = []
         """Timestamped messages that appear in the printed timeline but are not evaluated by the safety model."""
         self.faulted: set[str] = set()
@@ -235,16 +237,18 @@ class Recorder:
 
     def _record_grant(self, entry: dict, before: facts.State) -> None:
         cluster, victims, spec = self.cluster, [], ""
-        record = cluster.find(entry["kind"], entry["name"])
+        record, origin = cluster.find(entry["kind"], entry["name"]), cluster.origins[identity(entry)]
         if entry["kind"] == "Machine":
             victims = [record] if record else []
         elif record:
-            spec = spec_of(cluster.last_read[record.deployment.name])
+            spec = spec_of(origin.templates[record.deployment.name])
             if record.generation == entry["generation"]:
                 ordered = deletion_order(machines_of(cluster, record))
                 victims = ordered[: max(len(ordered) - entry["floor"], 0)]
         names = tuple(each.name for each in victims if each.name in before.machines)
-        grant = facts.Grant(cluster.admission.revisions[-1].seconds, before, names, spec)
+        stored = cluster.admission.revisions[-1].seconds
+        is_late = any(origin.sent <= each.start < stored for each in cluster.delays)
+        grant = facts.Grant(stored, before, names, spec, stored - origin.sent if is_late else 0)
         self.history.grants.append(grant)
         self._grants.setdefault(entry["uid"], []).append(grant)
         cluster.announce("grant")
@@ -261,7 +265,9 @@ class Recorder:
                 (first.name,) if first.name in self.deleted_by_hand else (first.name, first.owner.name, first.pool.name)
             )
             action = next((self.ordered.pop(key) for key in keys if key in self.ordered), None)
-            departure = facts.Departure(after.at, before, names, permit, first in updated, None if permit else action)
+            delay = after.at - self._admitted(first).at if permit else 0
+            action = None if permit else action
+            departure = facts.Departure(after.at, before, names, permit, first in updated, action, delay)
             self.history.departures.append(departure)
             self.cluster.announce("removal")
 
@@ -274,7 +280,8 @@ class Recorder:
         free = math.inf if cluster.scenario.strict else machine.pool.replicas
         if gated is owner and owner.replicas >= min(self._set_replicas[owner.uid], free):
             return None
-        status = cluster.admission.cached.status or {}
+        admitted = self._admitted(machine)
+        status = admitted.cached.status or {}
         overrides = status.get("overrides") or {}
         own = overrides.get(f"{gated.kind}/{gated.name}")
         if f"{machine.pool.kind}/{machine.pool.name}" in overrides or (
@@ -283,8 +290,15 @@ class Recorder:
             return None
         if not any(each["uid"] == gated.uid and "revokedAt" not in each for each in status.get("permits") or []):
             return None
-        visible_until = cluster.seconds - cluster.admission.lag + 0.001
+        visible_until = admitted.at - cluster.admission.lag + 0.001
         return next(grant for grant in reversed(self._grants[gated.uid]) if grant.at <= visible_until)
+
+    def _admitted(self, machine: MachineRecord) -> Admitted:
+        """Return when the write that has just removed this machine was admitted."""
+        cluster = self.cluster
+        gated = machine if machine.owner is cluster.control_plane else machine.owner
+        late = cluster.late_removals.get((gated.uid, cluster.seconds))
+        return late or Admitted(cluster.seconds, cluster.admission.cached)
 
 
 def _track(intervals: list[facts.Interval], holds: bool, now: float) -> None:

@@ -16,6 +16,9 @@ OUTAGES = {
     "clock-step": 2, "clock-step-between-runs": 3,
 }  # fmt: skip
 """The weights of the disturbances of which a scenario has at most one."""
+DELAYS = ("slow-requests", "late-writes", "late-removal", "old-pod")
+LONGEST_LAG = 5.9
+"""The longest delay of the admission policy's cache, in seconds."""
 NEW_POOL = "c"
 """The pool that has no machine until `unbootable-pool` fills it."""
 BAD_SPECS = ("never-ready", "no-node", "degraded", "dies-late")
@@ -110,11 +113,27 @@ class Scenario:
             f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
             f"{self.control_planes} control-plane machines": True, "back-off": self.back_off,
             "protect: strict": self.strict, "connected": self.connected,
+            "admission lag above 1 s": settings.admission_lag > 1,
         }  # fmt: skip
         return [name for name, value in used.items() if value]
 
 
 def draw(seed: int) -> Scenario:
+    """Add delays up to the limits of docs/safety.md. Each begins at its own anchor, or with another disturbance."""
+    scenario, random = draw_without_delays(seed), Random(f"delays {seed}")
+    if random.random() < 0.12:
+        scenario = replace(scenario, settings=replace(scenario.settings, admission_lag=random.choice((3, LONGEST_LAG))))
+    for kind in DELAYS:
+        if random.random() < 0.15:
+            delay = _disturbance(random, scenario.settings, scenario.approval)
+            if scenario.disturbances and random.random() < 0.5:
+                other = random.choice(scenario.disturbances)
+                delay = replace(other, delay=max(round(other.delay - random.uniform(0, 10), 3), 0), seed=delay.seed)
+            scenario = replace(scenario, disturbances=(*scenario.disturbances, replace(delay, kind=kind)))
+    return scenario
+
+
+def draw_without_delays(seed: int) -> Scenario:
     scenario = draw_with_talos(seed)
     # The simulated KubeadmControlPlane does not update in place.
     if not scenario.in_place and Random(f"kubeadm {seed}").random() < 0.25:

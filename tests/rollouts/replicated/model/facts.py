@@ -181,6 +181,13 @@ class Grant:
     """The machines that the controller would delete if it used the permit at once."""
     spec: str = ""
     """The pool's version and configuration, as the run last read them before it granted the permit."""
+    delay: float = 0
+    """The seconds from the sending of a slow or late write until it was stored."""
+
+    @property
+    def cutoff(self) -> float:
+        """The time up to which the run must have known every change."""
+        return self.at - self.delay - EVIDENCE_AGE
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,6 +202,8 @@ class Departure:
     in_place: bool = False
     action: "Action | None" = None
     """The printed command that caused the deletion."""
+    delay: float = 0
+    """The seconds from the admission of a late write under a permit until it was stored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -318,6 +327,8 @@ class History:
     """The intervals from Argo's Suspend to Resume, or from `argo stop` to the next run."""
     pod_gaps: list[Interval] = field(default_factory=list)
     """The intervals from the loss of a pod to the start of the next."""
+    delays: list[Interval] = field(default_factory=list)
+    """The intervals in which a slow request or a late write was under way."""
     muted: list[Interval] = field(default_factory=list)
     """The intervals in which a Node that works sends no heartbeats."""
     clock_step: ClockStep | None = None
@@ -331,6 +342,14 @@ class History:
 
     def run_at(self, at: float) -> Run:
         return next(run for run in reversed(self.runs) if run.started <= at)
+
+    def earlier(self, at: float, seconds: float) -> float:
+        """Return the time that lies `seconds` before `at`, if no time counts in which a request was delayed."""
+        for delay in sorted(self.delays, key=lambda each: each.end, reverse=True):
+            if delay.start < at and delay.end > at - seconds:
+                seconds -= max(at - delay.end, 0)
+                at = delay.start
+        return at - seconds
 
     def closed_times(self, at: float) -> list[Interval]:
         """Return when no maintenance window is open: by true time, and by a clock that was stepped before `at`."""

@@ -81,7 +81,8 @@ def _quorum_loss(state: State, replacements: list[Replacement]) -> Finding:
 
 def _is_reckless(departure: Departure) -> bool:
     """Return whether a voter that etcd needed was removed although another member was known to be down."""
-    state, decided = departure.before, (departure.permit or departure.action).at
+    state = departure.before
+    cutoff = departure.permit.cutoff if departure.permit else departure.action.at - EVIDENCE_AGE
     others = (each for each in state.machines.values() if state.pools[each.pool].control_plane and not each.votes)
-    known = any(each.not_ready_since is not None and each.not_ready_since < decided - EVIDENCE_AGE for each in others)
+    known = any(each.not_ready_since is not None and each.not_ready_since < cutoff for each in others)
     return known and state.breaks_quorum(departure.machines)

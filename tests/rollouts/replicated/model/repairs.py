@@ -29,7 +29,7 @@ BLIND = 16
 
 def judge_repairs(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     for grant in history.grants:
-        run, cutoff = history.run_at(grant.at), grant.at - EVIDENCE_AGE
+        run, cutoff = history.run_at(grant.at), grant.cutoff
         review = Review(history, replacements, run, grant.machines, grant.before, grant.at, cutoff)
         yield from review.of_any_run()
         yield from review.of_a_repair_run("grant for") if run.repair else ()

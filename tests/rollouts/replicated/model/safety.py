@@ -42,7 +42,7 @@ WAITS_FOR_VERSION = "the worker's slot waits for the control-plane version"
 
 def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     for grant in history.grants:
-        yield from Review(history, replacements, grant, grant.at - EVIDENCE_AGE).findings()
+        yield from Review(history, replacements, grant, grant.cutoff).findings()
     for departure in history.departures:
         if departure.permit:
             yield from Review(history, replacements, departure, revocation_cutoff(history, departure.at)).findings()
@@ -52,20 +52,22 @@ def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[
 def revocation_cutoff(history: History, at: float) -> float:
     """Return the latest time at which a cluster change still lets the run revoke a permit before `at`.
 
-    One pod of the run must be running for the whole reaction time.
+    One pod of the run must be running for the whole reaction time. The time of slow requests and late writes is added.
     """
     delay = history.settings.poll_interval + EVIDENCE_AGE + history.settings.admission_lag
-    cutoff = at - delay
+    cutoff = history.earlier(at, delay)
     for gap in reversed(history.pod_gaps):
         if gap.start < at and gap.end > cutoff:
-            cutoff = min(cutoff, gap.start - delay)
+            cutoff = min(cutoff, history.earlier(gap.start, delay))
     return cutoff
 
 
 def _spec_findings(history: History, departure: Departure, permit: Grant) -> Iterator[Finding]:
-    pool = pool_of(departure)
+    pool, admitted = pool_of(departure), departure.at - departure.delay
+    if departure.delay:  # no permit can stop a commit that follows the admission
+        pool = history.between(admitted, admitted)[-1].pools[pool.name]
     if not pool.control_plane and pool.spec != permit.spec:
-        in_effect = min(permit.at + history.settings.admission_lag, departure.at)
+        in_effect = min(permit.at + history.settings.admission_lag, admitted)
         raced = history.between(in_effect, in_effect)[-1].pools[pool.name].spec == pool.spec
         text = f"removal of {', '.join(departure.machines)}: granted for {permit.spec}, used for {pool.spec}"
         yield Finding(departure.at, "spec-race" if raced else "other-spec", text)
