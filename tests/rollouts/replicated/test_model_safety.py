@@ -1,5 +1,7 @@
 """Tests that the safety model flags unsafe permits in hand-written cluster histories."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.rollouts.replicated.histories import LAG, Script
@@ -203,4 +205,36 @@ def test_only_a_broken_machine_gets_a_permit_outside_the_windows(broken: bool, k
         script.fail("w-3")
     script.wait(600)
     script.grant("w-3")
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("age", "kinds"), [(LAG + 44, set()), (LAG + 46, {"failing-check"})])
+def test_grant_that_is_stored_late_is_judged_by_what_the_run_could_know_when_it_sent_it(age: float, kinds) -> None:
+    script = Script()
+    script.fail("w-2")
+    script.wait(age)
+    script.history.grants[-1] = replace(script.grant("w-1"), delay=30)
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("age", "kinds"), [(65, set()), (75, {"last-copy", "overlap"})])
+def test_delayed_requests_add_their_time_to_a_revocation_once(age: float, kinds: set[str]) -> None:
+    script = Script()
+    permit = script.grant("w-1")
+    script.remove("w-2")
+    script.history.delays += [Interval(script.now + 10, script.now + 30), Interval(script.now + 20, script.now + 40)]
+    script.wait(age)
+    script.remove("w-1", permit=permit)
+    assert script.unsafe() == kinds
+
+
+@pytest.mark.parametrize(("delay", "kinds"), [(30, set()), (10, {"other-spec"})])
+def test_late_removal_is_judged_by_the_spec_at_its_admission(delay: float, kinds: set[str]) -> None:
+    script = Script()
+    permit = script.grant("w-1")
+    script.wait(60)
+    script.pool("w", spec="B")
+    script.wait(20)
+    script.remove("w-1", permit=permit)
+    script.history.departures[-1] = replace(script.history.departures[-1], delay=delay)
     assert script.unsafe() == kinds

@@ -88,6 +88,7 @@ class Oracle:
         self._holder = ""
         self._is_current = False
         self._seen: object = None
+        self.observe()
         world.each_event.append(self.observe)
 
     @property
