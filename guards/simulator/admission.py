@@ -12,6 +12,7 @@ from guards.simulator.records import MachineRecord, Pool, Record, SetRecord
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
+KUBEADM_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"
 DESIRED_REPLICAS = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 
 
@@ -39,7 +40,9 @@ class Admission:
         """False for the policy of an earlier release, which ignores every expiry."""
         self.bound = False
         self.gates_delete = False
-        """Whether the simulated policy also gates Machine deletion, as it does for the community Talos provider."""
+        """Whether the simulated policy also gates Machine deletion, as it does for community Talos and kubeadm."""
+        self.hook = ETCD_HOOK
+        """The pre-terminate hook of the provider whose DELETE is gated."""
         self.exempt: set[str] = set()
         """The names of the pools that the simulated admission policy does not gate."""
         self.held = HeldPools()
@@ -54,6 +57,8 @@ class Admission:
         """
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
+        self.deliver: Callable[[Record], bool] = lambda record: True
+        """Called when a write that needs a permit is admitted. It may delay the write, and returns if it is stored."""
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
@@ -82,7 +87,7 @@ class Admission:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
         if not self.gates_delete:
             return True
-        is_free = ETCD_HOOK not in machine.annotations or _is_remediated(machine)
+        is_free = self.hook not in machine.annotations or _is_remediated(machine)
         return self._decides(is_free or self.admits_leaving(machine, delete=True))
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
@@ -138,7 +143,7 @@ class Admission:
         if (own := self._overrides(delete=delete).get(f"{record.kind}/{record.name}")) is not None:
             entries.append({"uid": record.uid} | own)
         permitted = any(entry["uid"] == record.uid and covers(entry) for entry in entries)
-        return permitted or self._is_open(record.owner, delete=delete)
+        return self.deliver(record) if permitted else self._is_open(record.owner, delete=delete)
 
     def _is_open(self, owner: Record | None, *, delete: bool = False) -> bool:
         overrides = self._overrides(delete=delete)

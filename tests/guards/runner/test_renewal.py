@@ -58,6 +58,14 @@ def test_expiry_counts_from_the_poll_and_not_from_the_write(step: Step) -> None:
     assert expiries(step) == [after(145)]
 
 
+def test_revocation_counts_from_the_write_and_not_from_the_poll(step: Step) -> None:
+    step.seconds = 10
+    poll = step.poll(cp="old old old+rebooting")
+    step.seconds = 60
+    step.keeper.after_poll(poll, RARELY)
+    assert [each.revoked_at for each in step.gate.permits] == [after(60)]
+
+
 def test_permit_that_expires_between_the_poll_and_the_write_is_not_renewed(step: Step) -> None:
     step.seconds = 80
     poll = step.poll()
@@ -145,14 +153,16 @@ def test_adopted_permit_of_an_earlier_release_gets_an_expiry(whole: bool) -> Non
     step.edit_gate(current_sets={"w": "w-new"})
     poll_at(step, 0, whole=whole)
     assert [(each.granted_at, each.expires_at) for each in step.unrevoked] == [(W2.granted_at, after(85))]
-    assert (step.gate.current_sets_expire_at, step.events) == (after(85), [])
+    assert (step.gate.current_sets_expire_at, step.events) == (after(125), [])
 
 
-def test_pool_is_tied_to_its_spec_no_longer_than_its_permit_lasts() -> None:
+def test_pool_is_tied_to_its_spec_until_the_grace_period_after_its_permit_expires() -> None:
     step = Step(w=OLD)
     poll_at(step, 0, whole=True)
     poll_at(step, 65, whole=True)  # after the longest back-off
-    assert [step.gate.current_sets_expire_at] == expiries(step) == [after(150)]
+    assert (expiries(step), step.gate.current_sets_expire_at) == ([after(150)], after(190))
+    poll_at(step, 125)
+    assert (expiries(step), step.gate.current_sets_expire_at) == ([after(210)], after(250))
 
 
 def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_stored() -> None:
