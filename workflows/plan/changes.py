@@ -8,13 +8,13 @@ from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import skipped_checks
 from workflows.plan.classes import of_class
 from workflows.plan.commit import Change
-from workflows.verify.edits.effect import Effect, consequences, field_name, version_of
+from workflows.verify.edits.effect import Effect, field_name, version_of
 from workflows.verify.objects import Object
 from workflows.verify.rules import changes, pools
 from workflows.verify.rules.class_changes import Seen
 from workflows.verify.rules.pairs import cluster_name
 from workflows.verify.rules.references import referred
-from workflows.verify.tree import Applied, Tree
+from workflows.verify.tree import Applied, Pair, Tree
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -36,10 +36,11 @@ def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
     Raises Malformed.
     """
     found: dict[Place, list[Change]] = {}
-    for (applier, item), (had, old) in changes.both(after, before):
+    for pair in changes.both(after, before):
+        (applier, item), (had, old) = pair
         if item.is_empty or old.is_empty:
             continue
-        if item.is_pool and (why := tuple(dict.fromkeys(_why(after, before, (applier, item), (had, old))))):
+        if item.is_pool and (why := tuple(dict.fromkeys(_why(after, before, pair)))):
             place = place_of(after, (applier, item))
             change = Change(place.cluster, place.namespace, written(item), version_of(old), why)
             found.setdefault(place, []).append(change)
@@ -63,9 +64,9 @@ def written(item: Object) -> Pool:
     )
 
 
-def _why(after: Tree, before: Tree, now: Applied, was: Applied) -> Iterator[str]:
-    yield from (each.text for each in consequences(now[1], was[1]) if each.effect is Effect.REPLACES)
-    for new, former in renamed(after, before, now, was):
+def _why(after: Tree, before: Tree, pair: Pair) -> Iterator[str]:
+    yield from (each.text for each in pair.consequences if each.effect is Effect.REPLACES)
+    for new, former in renamed(after, before, *pair):
         yield from (f"{new.kind} {field_name(path)}" for path in changes.edited(new, former))
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from guards.kube.access import CLUSTER
 from workflows.plan.changes import Place, place_of
-from workflows.verify.edits.effect import Effect, consequences, of_a_release
+from workflows.verify.edits.effect import Effect, of_a_release
 from workflows.verify.edits.webhooks import objections
 from workflows.verify.findings import Finding, warning
 from workflows.verify.rules.changes import both
@@ -14,9 +14,9 @@ from workflows.verify.tree import Tree
 
 
 def doubts(after: Tree, before: Tree) -> Iterator[tuple[Place, Finding]]:
-    pairs = [(applied, old) for applied, (_, old) in both(after, before) if old.is_pool or old.is_a(CLUSTER)]
-    for (applier, item), old in pairs:
-        found = consequences(item, old) if item.is_pool else list(of_a_release(item, old))
+    for pair in (each for each in both(after, before) if each.was[1].is_pool or each.was[1].is_a(CLUSTER)):
+        (applier, item), (_, old) = pair
+        found = pair.consequences if item.is_pool else list(of_a_release(item, old))
         if not any(each.effect is Effect.REPLACES for each in found):
             for each in (one for one in found if one.effect is Effect.MAY_REPLACE):
                 yield place_of(after, (applier, item)), warning("unread", item, item.place(*each.path), each.text)

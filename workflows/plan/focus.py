@@ -27,6 +27,7 @@ def focused(tree: Tree, places: Iterable[Place]) -> Iterator[tuple[Place, Tree]]
         own = [each for other, found in by_place.items() if _may_be(place, other) for each in found]
         own += [found for each in own for found in _class_of(tree, each)]
         part = copy(tree)  # keeps the indexes
+        part.comparisons = []
         part.judged = list({id(found[1]): found for each in own for found in (each, *referred(tree, *each))}.values())
         part.subjects = list(dict.fromkeys(applier for applier, _ in part.judged))
         yield place, part

@@ -8,7 +8,7 @@ from guards.kube.access import BOOTSTRAP, SIDERO
 from workflows.plan.changes import Place, place_of, renamed
 from workflows.plan.commit import Change
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.effect import Effect, consequences, field_name, pause_of
+from workflows.verify.edits.effect import Effect, field_name, pause_of
 from workflows.verify.edits.kubeadm import by_name
 from workflows.verify.edits.stored import comparable
 from workflows.verify.edits.values import Path, at, differing
@@ -16,23 +16,24 @@ from workflows.verify.findings import Finding, warning
 from workflows.verify.objects import Object, grouped, same_namespace
 from workflows.verify.rules.changes import both, edited, is_immutable
 from workflows.verify.rules.references import TEMPLATE, references_of, referred, secrets_of
-from workflows.verify.tree import PLACEHOLDER, Tree
+from workflows.verify.tree import PLACEHOLDER, Pair, Tree
 
 RULE = "no-effect"
 
 
 def futile(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Finding]:
-    pairs = list(both(after, before))
+    pairs = both(after, before)
     earlier = {id(item): old for (_, item), (_, old) in pairs}
     changed = {id(item): paths for (_, item), (_, old) in pairs if (paths := _changed(item, old))}
     staying: list[tuple[int, tuple[Object, Object]]] = []
-    for (applier, item), (had, old) in (each for each in pairs if each[0][1].is_pool and not each[0][1].is_empty):
+    for pair in (each for each in pairs if each.now[1].is_pool and not each.now[1].is_empty):
+        applier, item = pair.now
         names = {(each.pool.kind, each.pool.name) for each in rolled.get(place_of(after, (applier, item)), ())}
         if (item.kind, item.name) in names:
             yield from _postponed(item)
-            yield from _same_content(renamed(after, before, (applier, item), (had, old)))
+            yield from _same_content(renamed(after, before, *pair))
         else:
-            yield from _not_compared(item, old)
+            yield from _not_compared(pair)
             inputs = _inputs(after, applier, item) if changed else ()
             staying += [(id(each), (each, item)) for each in inputs if id(each) in changed]
     for key, found in grouped(staying).items():
@@ -77,8 +78,9 @@ def _postponed(pool: Object) -> Iterator[Finding]:
         yield warning(RULE, pool, pool.place(*path), "is paused, so no machine is replaced until that ends")
 
 
-def _not_compared(pool: Object, old: Object) -> Iterator[Finding]:
-    for each in [one for one in consequences(pool, old) if one.effect is Effect.NOT_APPLIED][:1]:
+def _not_compared(pair: Pair) -> Iterator[Finding]:
+    pool = pair.now[1]
+    for each in [one for one in pair.consequences if one.effect is Effect.NOT_APPLIED][:1]:
         text = f"{each.text} has changed, but its controller replaces no machine for that, and updates none"
         yield warning(RULE, pool, pool.place(*each.path), text)
 

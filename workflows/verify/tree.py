@@ -22,6 +22,8 @@ from workflows.verify.appliers.model import Applier, Elsewhere, Engine
 from workflows.verify.appliers.places import Places
 from workflows.verify.appliers.unnamed import unnamed
 from workflows.verify.charts import Charts
+from workflows.verify.edits.effect import Consequence, Effect, consequences
+from workflows.verify.edits.values import Path
 from workflows.verify.kustomize import program
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import Object, grouped, objects_in
@@ -41,6 +43,25 @@ render.
 Applied = tuple[Applier, Object]
 """A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
 name_of: Callable[[Object], str] = attrgetter("name")
+
+
+@dataclass(frozen=True)
+class Pair:
+    """An object that exists before and after a change."""
+
+    now: Applied
+    was: Applied
+
+    def __iter__(self) -> Iterator[Applied]:
+        return iter((self.now, self.was))
+
+    @cached_property
+    def consequences(self) -> list[Consequence]:
+        """Return what the change does to the machines, if the object is a pool."""
+        return consequences(self.now[1], self.was[1]) if self.now[1].is_pool else []
+
+    def paths(self, *effects: Effect) -> list[Path]:
+        return [each.path for each in self.consequences if each.effect in effects]
 
 
 @dataclass
@@ -73,6 +94,8 @@ class Tree:
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
     not_checked: list[Unchecked] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
+    comparisons: "list[tuple[Tree, list[Pair]]]" = field(default_factory=list, init=False, repr=False)
+    """The earlier trees with which the subjects have been paired. See `rules.changes.both`."""
     _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
 
     @cached_property

@@ -84,7 +84,7 @@ class Applier:
     def folder(self) -> str:
         return self.builds[0].folder if self.builds else "."
 
-    @property
+    @cached_property
     def identity(self) -> str:
         """Return an identifier of this Argo CD Application, Flux object or plain folder.
 

@@ -1,17 +1,17 @@
 """Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit."""
 
+from collections import Counter
 from collections.abc import Iterator
 
 from guards.kube.access import TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.registry import ADAPTERS
 from workflows.verify import shell
-from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.kubeadm import about_the_order, by_name
 from workflows.verify.edits.stored import KUBEADM_CONFIG, comparable
 from workflows.verify.edits.values import Path, at, differing, dotted, seconds
 from workflows.verify.findings import Finding, finding, warning
-from workflows.verify.objects import Key, Object, grouped, same_namespace
-from workflows.verify.tree import Applied, Tree
+from workflows.verify.objects import Object, grouped, same_namespace
+from workflows.verify.tree import Applied, Pair, Tree
 from workflows.yamls.located import Place
 
 TEMPLATES = {
@@ -105,23 +105,39 @@ def diff(since: str, place: Place) -> str:
     return f"git diff {from_there}{shell.word(since)} -- {shell.path(place.path)}"
 
 
-def both(tree: Tree, before: Tree) -> Iterator[tuple[Applied, Applied]]:
-    """Yield (new, old) for each object that also exists in the earlier commit.
+def both(tree: Tree, before: Tree) -> list[Pair]:
+    """Return each object that also exists in the earlier commit. All rules share the result."""
+    for earlier, pairs in tree.comparisons:
+        if earlier is before:
+            return pairs
+    pairs = list(_paired(tree, before))
+    tree.comparisons.append((before, pairs))
+    return pairs
 
-    Separate installations may reuse a name, so objects are first paired by file and by the Application or Kustomization
-    that applies them. An object that has moved is paired by name. A namespace that was only made explicit does not
-    count as a difference.
+
+def _paired(tree: Tree, before: Tree) -> Iterator[Pair]:
+    """Separate installations may reuse a name, so objects are first paired by file and by the Application or
+    Kustomization that applies them.
+
+    An object that has moved is paired by name. A namespace that was only made explicit does not count as a difference.
     """
-    was = {_where(*each): each for each in before.applied}
-    is_ = {_where(*each) for each in tree.applied}
-    left = grouped(((old.group, old.kind, old.name), (by, old)) for key, (by, old) in was.items() if key not in is_)
-    for applier, item in tree.judged:
-        where = _where(applier, item)
+    was = dict(_located(before))
+    now = dict(_located(tree))
+    subjects = set(tree.subjects)
+    left = grouped(((old.group, old.kind, old.name), (by, old)) for key, (by, old) in was.items() if key not in now)
+    for where, (applier, item) in now.items():
+        if applier not in subjects:
+            continue
         others = left.get((item.group, item.kind, item.name), [])
-        moved = (each for each in others if same_namespace(_where(*each)[2][2], where[2][2]))
+        moved = (each for each in others if same_namespace(each[0].key(each[1])[2], applier.key(item)[2]))
         if old := was.get(where) or max(moved, key=lambda each: each[1].path == item.path, default=None):
-            yield (applier, item), old
+            yield Pair((applier, item), old)
 
 
-def _where(applier: Applier, item: Object) -> tuple[str, str, Key]:
-    return applier.identity, item.path, applier.key(item)
+def _located(tree: Tree) -> Iterator[tuple[object, Applied]]:
+    """Yield each object with a key that is unique. One applier's manifest may be used for several clusters."""
+    seen = Counter[object]()
+    for applier, item in tree.applied:
+        where = applier.identity, item.path, applier.key(item)
+        seen[where] += 1
+        yield (where, seen[where]), (applier, item)

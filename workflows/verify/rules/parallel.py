@@ -10,7 +10,7 @@ from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.shared import sentences
 from guards.shared.naming import permit_name
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.effect import Effect, consequences
+from workflows.verify.edits.effect import Effect
 from workflows.verify.edits.values import Path
 from workflows.verify.findings import Finding, finding
 from workflows.verify.objects import Object, same_namespace
@@ -18,7 +18,7 @@ from workflows.verify.rules.changes import both, diff
 from workflows.verify.rules.class_changes import Seen, rolling
 from workflows.verify.rules.exempt import is_exempt
 from workflows.verify.rules.references import cluster_of
-from workflows.verify.tree import Tree
+from workflows.verify.tree import Pair, Tree
 from workflows.yamls.located import Place
 
 _OWN_CLASS = "give each pool a class of its own in the ClusterClass first"
@@ -28,11 +28,14 @@ _OWN_LINE = "give each pool a patch or a value of its own first, or use enforce 
 def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     changed: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
     with_class: set[tuple[str, str, str]] = set()
-    for (applier, item), (had, old) in both(tree, before):
+    for pair in both(tree, before):
+        (applier, item), (had, old) = pair
+        if not (item.is_a(MACHINE_DEPLOYMENT) or item.is_a(CLUSTER)):
+            continue
         if gated(tree, applier, item) and gated(before, had, old):
             continue  # a run sequences them; a gate that comes with the same commit may be applied too late
         of_cluster = applier.realm, item.namespace or applier.namespace
-        if item.is_a(MACHINE_DEPLOYMENT) and (fields := rolls(item, old)) and not is_exempt(tree, applier, item, item):
+        if item.is_a(MACHINE_DEPLOYMENT) and (fields := rolls(pair)) and not is_exempt(tree, applier, item, item):
             changed.setdefault((*of_cluster, cluster_of(item)), []).append((item, item.place(*fields[0])))
         elif item.is_a(CLUSTER):
             of_class = rolling(Seen(tree, applier, item), Seen(before, had, old))
@@ -67,6 +70,6 @@ def _permit_of(item: Object) -> str:
     return item.root.text("spec", "paramRef", "name") if denies else ""
 
 
-def rolls(item: Object, old: Object) -> list[Path]:
-    """Return the changed fields that trigger a rollout of the MachineDeployment, now or later."""
-    return [each.path for each in consequences(item, old) if each.effect is not Effect.NOT_APPLIED]
+def rolls(pair: Pair) -> list[Path]:
+    """Return the changed fields that trigger a rollout of the pool, now or later."""
+    return pair.paths(Effect.REPLACES, Effect.MAY_REPLACE)

@@ -44,9 +44,10 @@ def rules(tree: Tree) -> Iterator[Finding]:
 def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Yield the version changes that Kubernetes or Cluster API does not support."""
     now, then = _Reader(tree, Means()), _Reader(before, Means())
-    for (applier, item), (had, old) in both(tree, before):
+    for pair in both(tree, before):
+        (applier, item), (had, old) = pair
         if item.is_a(MACHINE_DEPLOYMENT):
-            found = [replace(each, rolls=True) for each in now.successors(applier, item) if parallel.rolls(item, old)]
+            found = [replace(each, rolls=True) for each in now.successors(applier, item) if parallel.rolls(pair)]
         elif item.is_a(CLUSTER) and _chains_upgrades(topology.class_of(tree, applier, item)):
             found = []
         else:
