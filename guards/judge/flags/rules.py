@@ -1,4 +1,4 @@
-"""Compare what a component is given with the table. Messages quote only names that the table has."""
+"""Compare what a component is given with the table. Messages quote only names that Kubernetes reserves."""
 
 import re
 from collections.abc import Iterator
@@ -7,6 +7,7 @@ from dataclasses import replace
 from guards.judge.findings import Finding, Level
 from guards.judge.flags import table
 from guards.judge.flags.components import Component, Setting, components
+from guards.judge.flags.labels import is_forbidden
 from guards.judge.successor import Successor
 from guards.judge.talos.releases import label
 from guards.talos.versions import Minor, minor
@@ -25,7 +26,7 @@ def removed_flag(successor: Successor) -> Iterator[Finding]:
     """Each component starts with its flags and feature gates."""
     given = components(successor)
     for component in given:
-        for setting, what in (*_flags(component), *_plugins(component), *_gates(component)):
+        for setting, what in (*_flags(component), *_plugins(component), *_gates(component), *_labels(component)):
             text = (
                 f"{component.name} {label(component.version)} does not start with {what}; "
                 f"remove it from {setting.field} in git"
@@ -53,6 +54,12 @@ def _plugins(component: Component) -> Iterator[Fault]:
         for name in _entries(flag):
             if _has_passed(table.REMOVED_PLUGINS.get(name), component.version):
                 yield replace(flag, name=name), f"the removed admission plugin {name} in {flag.name}"
+
+
+def _labels(component: Component) -> Iterator[Fault]:
+    for flag in (each for each in component.flags if (component.name, each.name) == (table.KUBELET, "node-labels")):
+        for key in filter(is_forbidden, (each.partition("=")[0].strip() for each in _entries(flag))):
+            yield flag, f"the reserved label {key} in node-labels"
 
 
 def _gates(component: Component) -> Iterator[Fault]:

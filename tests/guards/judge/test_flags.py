@@ -220,3 +220,16 @@ def test_a_run_reads_the_kubeadm_template_of_workers(cluster: Any, version: str,
     own = pool(Scope.WORKERS, version=version)
     assert (successor_of(context, own, Means()).kubeadm is None) == (cluster is Denying)
     assert [each.status for each in evident(context, own)] == statuses
+
+
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize(
+    ("labels", "count"),
+    [
+        ("rack=a,node-role.kubernetes.io/worker=", 1),
+        ("example.k8s.io/a=b", 1),
+        ("topology.kubernetes.io/zone=a,a.node.kubernetes.io/b=c,node.cluster.x-k8s.io/a=b,a=kubernetes.io/b", 0),
+    ],
+)
+def test_kubelet_does_not_start_with_a_reserved_node_label(form: str, labels: str, count: int) -> None:
+    assert refused(FORMS[form]("v1.34.1", KUBELET, {"node-labels": labels})) == ["kubelet/node-labels"] * count
