@@ -43,6 +43,8 @@ class Sizes(NamedTuple):
     """Seconds for which API requests are measured while the cluster's objects change constantly."""
     manifests: int = 5_000
     """The number of files in the larger tree for the verify benchmark."""
+    planned: int = 20_000
+    """The number of files in the larger tree for the benchmark of `plan --git`."""
 
 
 def seconds(samples: Sequence[float]) -> str:

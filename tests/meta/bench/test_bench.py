@@ -20,6 +20,7 @@ SMALL = Sizes(
     changes=1,
     storm=0.2,
     manifests=10,
+    planned=50,
 )
 
 
