@@ -4,8 +4,8 @@ For a live cluster, the module `ahead` polls it and runs the preflight checks. T
 machines, any warnings, and whether the run may exceed its Argo deadline.
 
 For a git range, the module `trees` loads the manifests of both commits, and the module `files` compares them. The
-result lists the machines that are replaced or deleted, and the deletions that `protect: true` rejects. It also lists
-the findings of `verify` and the changes that cannot be evaluated.
+result lists the machines that are replaced or deleted, the deletions that `protect: true` rejects, and the findings of
+`verify` that concern the range. The package `accounting` finds the changes that cannot be evaluated.
 
 Three modules produce the output: `document` for `-o json`, `screen` for a terminal and `markdown` for a pull request.
 """

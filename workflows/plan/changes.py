@@ -30,6 +30,10 @@ class Place:
     cluster: str
 
 
+ANYWHERE = Place("", "", "")
+"""Stands for every cluster, if a change belongs to no particular one."""
+
+
 def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
     """Return the pools whose machines the change from `before` to `after` would replace, grouped by cluster.
 

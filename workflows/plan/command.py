@@ -32,6 +32,7 @@ examples:
   capi-rollout plan -o json | jq -r .decision
   capi-rollout plan --git origin/main..               preview a branch, offline
   capi-rollout plan --git origin/main.. -o markdown   as a pull request comment
+  capi-rollout plan --git origin/main.. --files       with each changed file
   capi-rollout plan --git HEAD --context mgmt         uncommitted changes, per machine
 """
 
@@ -48,7 +49,7 @@ class Form(StrEnum):
 
 @reported
 @parameter_flags(without=OF_A_REPAIR)
-def plan(
+def plan(  # noqa: PLR0913
     which: Which,
     git: Annotated[
         str | None,
@@ -56,6 +57,13 @@ def plan(
     ] = None,
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TABLE,
     helm: Helm = False,
+    list_files: Annotated[
+        bool, typer.Option("--files", help="With --git: list each changed file as understood, unrelated or unread.")
+    ] = False,
+    unrelated: Annotated[
+        list[str] | None,
+        typer.Option(metavar="PATTERN", help="With --git: files and folders that never concern machines. Repeatable."),
+    ] = None,
 ) -> None:
     """Preview which machines would be replaced, in which order and why, and whether the rollout can succeed.
 
@@ -63,20 +71,22 @@ def plan(
     """
     from workflows.plan.document import of_cluster, of_files
 
-    if helm and not git:
-        raise Problem(Exit.USAGE, "--helm needs --git. Next: capi-rollout plan --git HEAD --helm")
-    files = _read(git, with_helm(helm)) if git else None
+    for flag, is_given in (("--helm", helm), ("--files", list_files), ("--unrelated", unrelated)):
+        if is_given and not git:
+            example = f"{flag} apps" if flag == "--unrelated" else flag
+            raise Problem(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
+    files = _read(git, with_helm(helm), tuple(unrelated or ())) if git else None
     if files and not (which.kubeconfig or which.context):
         found: Plan | Commits = of_files(files)
     else:
-        found = of_cluster(*_look_ahead(which, files))
-    _tell(found, output)
+        found = of_cluster(*_look_ahead(which, files), files)
+    _tell(found, output, files=list_files)
     for line in files.notes if files else ():
         say(printable(line, 900))
     raise typer.Exit(found.exit)
 
 
-def _read(commits: str, helm: str | None) -> "Files":
+def _read(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "Files":
     from guards.kube.errors import Malformed
     from workflows.plan.files import NoPools, read
     from workflows.verify.deadline import SECONDS, at_most
@@ -86,7 +96,7 @@ def _read(commits: str, helm: str | None) -> "Files":
 
     try:
         with at_most(SECONDS):
-            return read(".", commits, helm)
+            return read(".", commits, helm, unrelated)
     except TooMany as error:
         text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
         raise Problem(Exit.USAGE, text) from error
@@ -118,13 +128,13 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
         return ahead, (*check_insights(client, ahead.now, where.parameters), *in_place, *steps)
 
 
-def _tell(found: "Plan | Commits", output: Form) -> None:
+def _tell(found: "Plan | Commits", output: Form, *, files: bool) -> None:
     from workflows.plan.markdown import markdown
     from workflows.plan.screen import names, screen
     from workflows.status.show import show_lines
 
     if output is Form.TABLE:
-        return show_lines(partial(screen, found), console())
+        return show_lines(partial(screen, found, files=files), console())
     if output is Form.MARKDOWN:
-        return typer.echo("\n".join(markdown(found)))
+        return typer.echo("\n".join(markdown(found, files=files)))
     return emit(found.model_dump(mode="json", by_alias=True), Output(output.value), table="", name=names(found))

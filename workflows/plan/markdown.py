@@ -13,7 +13,7 @@ from workflows.plan.screen import about, about_removal, headline, nothing, plans
 MARKUP = re.compile(r"([\\`*_\[\]<>|~])")
 
 
-def markdown(found: Plan | Commits) -> Iterator[str]:
+def markdown(found: Plan | Commits, *, files: bool = False) -> Iterator[str]:
     if not plans_of(found):
         yield from (_plain(nothing(found)), "")
     for plan in plans_of(found):
@@ -24,6 +24,9 @@ def markdown(found: Plan | Commits) -> Iterator[str]:
             yield from ("| pool | machines | because |", "|---|---|---|", *rows, "")
     for insight in shown(found):
         yield from _insight(insight)
+    if files and found.files:
+        yield from ("", "| file | status | because |", "|---|---|---|")
+        yield from (f"| {_plain(each.path)} | {each.status} | {_plain(each.why)} |" for each in found.files)
 
 
 def _row(pool: PoolPlan) -> str:

@@ -1,20 +1,22 @@
-"""Separate the build and parse problems that can affect a Cluster API object from those of other applications."""
+"""Separate the build and parse problems that a range causes or needs from old ones and those of other applications."""
 
 import os
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
-from guards.core.wording import plural
 from guards.kube.access import CLUSTER, SIDERO
 from workflows.manifests.kustomize import FILE_NAMES
+from workflows.plan.accounting.accounts import Accounting
+from workflows.plan.accounting.kinds import Role, role_of
+from workflows.plan.rolling import Sorted, what_it_says
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level
 from workflows.verify.inputs import content_of, is_incomplete, named_by
 from workflows.verify.judge import broken
-from workflows.verify.kustomize.limits import may_rewrite
 from workflows.verify.objects import Object
 from workflows.verify.rules.appliers import OURS
+from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import secrets_of
 from workflows.verify.tree import BRINGS, Tree, folders_above
 
@@ -49,7 +51,7 @@ def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
 
 def _has_any(tree: Tree, applier: Applier) -> bool:
     unparsed = tree.sources.problems.keys() & applier.files
-    texts = content_of(tree, applier)[1].values() if is_incomplete(tree, applier) else ()
+    texts = content_of(tree, applier)[1].values() if is_incomplete(applier) else ()
     return (
         any(map(_is_relevant, applier.objects))
         or any(_may_be_relevant(tree, path) for path in unparsed)
@@ -86,63 +88,39 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
     return found
 
 
-def rewritten(after: Tree, before: Tree, sources: Relevant) -> Iterator[str]:
-    """Yield each changed applier whose build may rewrite a relevant applier, or its variables, unseen."""
-    owners = [each.by for each in after.subjects if each.by and each.label in sources.labels]
-    inputs = {(item.kind, item.name) for by in owners for item in (by, *named_by(after, by))}
-    earlier = {applier.identity: applier for applier in before.subjects}
-    for applier in (each for each in after.subjects if each.label in sources.labels and each.identity in earlier):
-        is_rewritten = any(
-            may_rewrite(after.sources, build, item)
-            for build in applier.builds
-            for item in build.objects
-            if (item.kind, item.name) in inputs
-        )
-        if is_rewritten and content_of(before, earlier[applier.identity]) != content_of(after, applier):
-            yield applier.label
+def sorted_out(accounting: Accounting, after: Tree, before: Tree, rolling: Collection[Applier]) -> Iterator[Sorted]:
+    """Yield each build and parse problem, with whether the range causes or needs it.
 
-
-def sorted_out(after: Tree, before: Tree, sources: Relevant, changed: Collection[str]) -> tuple[list[Finding], int]:
-    """Return the build and parse problems that `plan` reports, and the number of the others.
-
-    `changed` has the labels of the sources that changed and cannot be read. Together they get one warning. An error in
-    an unchanged applier that only applies a relevant one is a warning: it neither starts nor stops this rollout.
+    `rolling` are the appliers of the pools that roll out. An old error in an applier on which those only depend is a
+    warning: it neither starts nor stops this rollout.
     """
-    kept, old, doubts = set[Finding](), set[Finding](), set[Finding]()
-    earlier = {applier.identity: applier for applier in before.subjects}
-    for applier in after.subjects:
+    every = list(dict.fromkeys(broken(after)))
+    if not every:
+        return
+    changes = [each for each in accounting.differences if role_of(each.item) is Role.MACHINE]
+    unlisted = [each.item.path for each in changes if each.now and each.item.path not in after.used]
+    sources = relevant(after, before, unlisted)
+    concerned = {each.label for each in rolling} | {each.applier.label for each in changes}
+    earlier = {what_it_says(each) for each in broken(before)}
+    kept, needed = set[Finding](), set[Finding]()
+    for applier in (each for each in after.subjects if each.label in sources.labels):
         own = [*applier.problems]
         if not applier.label.startswith("folder "):  # its files are not known to be applied together
             own += [each for path in applier.files for each in after.sources.problems.get(path, [])]
-        if applier.label in sources.direct:
+        errors = [each for each in own if each.level is Level.ERROR]
+        if applier.label in sources.direct and applier.label in concerned:
             kept.update(own)
-        elif applier.label in sources.labels and (errors := [each for each in own if each.level is Level.ERROR]):
-            was = earlier.get(applier.identity)
-            is_old = was and was.problems == applier.problems and content_of(before, was) == content_of(after, applier)
-            (old if is_old else kept).update(errors)
-        if applier.label in changed:
-            doubts.update(each for each in own if each.rule == "unread")
-    owned = {path for applier in after.subjects if applier.by for path in applier.files}
+        kept.update(each for each in errors if applier.label in accounting.touched or what_it_says(each) not in earlier)
+        if (rolling or unlisted) and not any(map(has_machines, applier.objects)):  # else it is that of another cluster
+            needed.update(errors)
     for path, problems in after.sources.problems.items():
-        text, is_kustomization = after.sources.text(path), os.path.basename(path) in FILE_NAMES
-        # Either may bring or patch any object.
-        is_unknown = text != before.sources.text(path) and (is_kustomization or BRINGS.search(text or ""))
-        is_unknown = is_unknown or (is_kustomization and path not in owned)
-        kept.update(problems if is_unknown or _may_be_relevant(after, path) or _had_any(before, path) else ())
-    every = list(dict.fromkeys(broken(after)))
-    unknown = [each for each in every if each in doubts and each not in kept]
-    found = [
-        each if each in kept else replace(each, level=Level.WARNING) for each in every if each in kept or each in old
-    ]
-    return found + _as_one(unknown), len(every) - len(found) - len(unknown)
+        # A kustomization or an applier may bring or patch any object.
+        is_unknown = os.path.basename(path) in FILE_NAMES or BRINGS.search(after.sources.text(path) or "")
+        is_relevant = is_unknown or _may_be_relevant(after, path) or _had_any(before, path)
+        kept.update(problems if path in accounting.commits.changed and is_relevant else ())
+    for each in every:
+        yield (replace(each, level=Level.WARNING), True) if each in needed - kept else (each, each in kept)
 
 
 def _had_any(tree: Tree, path: str) -> bool:
     return any(_is_relevant(each) or _is_host(each) for each in tree.sources.objects(path))
-
-
-def _as_one(unknown: list[Finding]) -> list[Finding]:
-    if len(unknown) < 2:
-        return unknown
-    more = f"the changed sources have {plural(len(unknown) - 1, 'more warning')} of this kind"
-    return [replace(unknown[0], text=f"{unknown[0].text}; {more}")]

@@ -2,17 +2,19 @@
 the applied manifests, or tearing its cluster down.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from guards.core.wording import few
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
+from workflows.live.insight import Insight, Level
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Removal
-from workflows.plan.machines import is_control_plane_machine
+from workflows.plan.machines import MACHINE, is_control_plane_machine
 from workflows.verify.appliers.pruning import Fate
-from workflows.verify.objects import AUTOSCALER, Object
-from workflows.verify.rules import pruned, topology
+from workflows.verify.objects import AUTOSCALER, Object, grouped
+from workflows.verify.rules import pruned, teardown, topology
 from workflows.verify.rules.changes import both
 from workflows.verify.rules.losses import teardowns
 from workflows.verify.tree import Tree
@@ -37,6 +39,28 @@ def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
     return {place: sorted(each.values(), key=lambda one: (one.scope, one.name)) for place, each in found.items()}
 
 
+def lost_pools(removals: Mapping[Place, list[Removal]]) -> Iterator[Insight]:
+    """Yield an error for the pools that are deleted as a whole. The rule `teardown` has one for those it finds."""
+    for place in sorted(removals):
+        lost = (each for each in removals[place] if each.whole and each.machines != 0 and each.kind != MACHINE)
+        for several in grouped((each.why, each) for each in lost if not each.torn_down).values():
+            pools = few(f"{each.kind} {each.name}" for each in several)
+            yield Insight(
+                level=Level.ERROR,
+                rule=teardown.RULE,
+                what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
+                impact=f"{how_to_keep(several[0])}.",
+            )
+
+
+def how_to_keep(removal: Removal) -> str:
+    if removal.with_cluster:
+        return "Restore the Cluster under its old name, or delete it yourself in order to tear it down"
+    if removal.scope is Scope.CONTROL_PLANE:
+        return "Restore the control plane under its old name, because it cannot be renamed"
+    return "Keep the pool, or scale it to 0 in steps first"
+
+
 def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
     for (applier, item), (_, old) in both(after, before):
         if not pruned.has_machines(item):
@@ -59,11 +83,12 @@ def _dropped(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterato
     that are exempt from pruning.
     """
     for applier, item, by in sorted(pruned.dropped(after, before), key=lambda each: each[1].is_a(CLUSTER)):
-        place, kept = place_of(before, (applier, item)), by is not None and not pruned.deletes(by, item)
-        if by is None:
-            why = f"{item} is no longer applied: all its machines are deleted at once if it is pruned"
-        elif kept:
-            why = f"{item} is no longer applied, and {by} does not prune it: its machines stay until it is deleted"
+        place, kept = place_of(before, (applier, item)), not pruned.deletes(applier, item, by)
+        if kept:
+            why = f"{item} is no longer applied, and {by or 'its applier'} does not prune it"
+            why += ": its machines stay until it is deleted"
+        elif by is None:
+            why = pruned.without_applier(applier, item)
         else:
             why = f"{item} is no longer applied, and {by} prunes it: all its machines are deleted at once"
         pools = clusters[place] if item.is_a(CLUSTER) and not kept else _pools(item)

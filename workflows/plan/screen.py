@@ -14,10 +14,14 @@ from workflows.live.screen import about as duration
 from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import reasons, shown
 
+ON_DELETE = "OnDelete"
+OFFLINE = ("the cluster's health", "its hosts", "whether images exist")
+"""What a plan of commits does not check. With a cluster, it does check the first."""
 
-def screen(found: Plan | Commits, width: int) -> Iterator[Styled]:
+
+def screen(found: Plan | Commits, width: int, *, files: bool = False) -> Iterator[Styled]:
     """Yield the plan's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
-    for number, block in enumerate(_blocks(found, width)):
+    for number, block in enumerate((*_blocks(found, width), *([_files(found, width)] if files else ()))):
         if number:
             yield "", ""
         yield from block
@@ -34,6 +38,14 @@ def _blocks(found: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
     yield from (insight_lines(insight, now, width) for insight in shown(found))
 
 
+def _files(found: Plan | Commits, width: int) -> Iterator[Styled]:
+    yield f"{plural(len(found.files), 'changed file')}", "bold"
+    for each in found.files:
+        yield from _wrapped(
+            f"  {each.status:<10}  {each.path}: {each.why}", width, "yellow" if each.status == "unread" else ""
+        )
+
+
 def plans_of(found: Plan | Commits) -> tuple[Plan, ...]:
     return found.clusters if isinstance(found, Commits) else (found,)
 
@@ -47,9 +59,16 @@ def names(found: Plan | Commits) -> str:
 
 
 def nothing(found: Plan | Commits) -> str:
+    if found.hosts and found.exit:
+        return f"{found.commits}: not feasible: {_hosts(found)}"
     if found.unread:
-        return f"{found.commits}: cannot tell whether machines are replaced; not read: {few(found.unread)}"
+        verdict = "not feasible, and " if found.exit else ""
+        return f"{found.commits}: {verdict}cannot tell whether machines are replaced; not read: {few(found.unread)}"
     return f"{found.commits}: {'not feasible, although ' if found.exit else ''}no machine is replaced"
+
+
+def _hosts(found: Plan | Commits) -> str:
+    return f"{plural(len(found.hosts), 'host')} removed or powered off ({few(found.hosts)})"
 
 
 def _head(plan: Plan, width: int) -> Iterator[Styled]:
@@ -80,18 +99,26 @@ def headline(plan: Plan) -> str:
     unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
     if idle and not plan.removals:
         return f"cannot tell whether machines are replaced{unread}" if unread else plan.sentence
-    machines = sum(_count(pool) if plan.looked_at and not _is_unseen(pool) else pool.replicas for pool in plan.pools)
+    counts = [(each, _count(each) if plan.looked_at and not _is_unseen(each) else each.replicas) for each in plan.pools]
+    rolling = [count for each, count in counts if each.strategy != ON_DELETE]
+    waiting = [count for each, count in counts if each.strategy == ON_DELETE]
     order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
-    pools = f" in {len(plan.pools)} pools{order}" if len(plan.pools) > 1 else ""
+    pools = f" in {len(rolling)} pools{order}" if len(rolling) > 1 else ""
     feasible = "feasible" if plan.exit == 0 else "not feasible"
     unknown = (
         "; no estimate: no complete rollout has been recorded yet"
         if plan.looked_at and plan.pools and not plan.left
         else ""
     )
-    parts = [f"{plural(machines, 'machine')} to replace{pools}"] if plan.pools or not (plan.removals or unread) else []
-    what = ", ".join((*parts, *_removed(plan.removals))) or "cannot tell whether machines are replaced"
-    not_checked = f"; not checked: {few(plan.not_checked)}" if plan.not_checked else ""
+    is_empty = not (plan.pools or plan.removals or unread)
+    parts = [f"{plural(sum(rolling), 'machine')} to replace{pools}"] if rolling or is_empty else []
+    parts += [f"{plural(sum(waiting), 'machine')} outdated until you delete them"] if waiting else []
+    parts += [*_removed(plan.removals), *([_hosts(plan)] if plan.hosts else ())]
+    what = ", ".join(parts) or "cannot tell whether machines are replaced"
+    unchecked = [few(plan.not_checked)] if plan.not_checked else []
+    if plan.commits and plan.exit == 0:
+        unchecked += OFFLINE[1:] if plan.looked_at else OFFLINE
+    not_checked = f"; not checked: {', '.join(unchecked)}" if unchecked else ""
     return f"{feasible}: {what}{unknown}{unread}{not_checked}"
 
 
@@ -133,10 +160,15 @@ def _removal(removal: PoolRemoval, width: int) -> Iterator[Styled]:
 def about(pool: PoolPlan) -> str:
     """Return a one-line description of how the pool rolls out."""
     count = _count(pool) if pool.machines or pool.under_way else pool.replicas
+    if pool.strategy == ON_DELETE:
+        return f"{count} of {pool.replicas} outdated; with OnDelete, each is replaced only when you delete it"
     if pool.exempt:
         return f"{count} of {pool.replicas}; exempt, so it rolls out without permits"
-    parts = [f"{count} of {pool.replicas}, one by one"]
-    if pool.scope is Scope.CONTROL_PLANE:
+    at_once = min(pool.max_surge + pool.max_unavailable, pool.replicas)
+    parts = [f"{count} of {pool.replicas}, {'one by one' if at_once < 2 else f'up to {at_once} at a time'}"]
+    if pool.max_surge:
+        parts.append(f"new machines come first, which needs {plural(min(pool.max_surge, pool.replicas), 'spare host')}")
+    elif pool.scope is Scope.CONTROL_PLANE:
         parts.append(f"etcd keeps {pool.replicas - 1} votes and needs {pool.replicas // 2 + 1}")
     if not pool.in_order:
         parts.append("the order is undetermined (several old MachineSets)")

@@ -103,7 +103,7 @@ def _is_evident(tree: Tree, applier: Applier, reference: Reference, replaced: li
     """
     former = {owner.identity for owners in replaced for owner in owners}
     sources = [applier, *(each for each in tree.appliers if each.identity in former)]
-    if PLACEHOLDER in reference.name or any(is_incomplete(tree, each) for each in sources):
+    if PLACEHOLDER in reference.name or any(is_incomplete(each) for each in sources):
         return False
     return bool(former) or any(_is_alike(reference, item) for item in applier.objects)
 

@@ -5,12 +5,13 @@ import os
 import re
 import subprocess
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 
 from guards.core.wording import few
 from workflows.verify import shell
-from workflows.verify.files import Files, Worktree, trail_of, within
+from workflows.verify.files import Files, Unreadable, Worktree, trail_of, within
 from workflows.verify.findings import Finding, finding, verify_what, warning
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import objects_in
@@ -25,6 +26,7 @@ LACKS_CHARTS = "missing in charts/ directory"
 NOT_VERIFIED = "objects are not verified; `--helm` does it with helm on PATH"
 _PARTS = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
+_ASKS_THE_CLUSTER = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
 _SOURCE = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 
 
@@ -43,6 +45,8 @@ class Release:
     """The YAML node that declares the release."""
     settings: tuple[str, ...] = ()
     """`key=value` arguments for `--set`."""
+    files: tuple[str, ...] = ()
+    """The files from which `values` were read."""
 
 
 class Charts:
@@ -82,17 +86,20 @@ class Charts:
 
     def build(self, folder: str, release: Release | None) -> Build:
         """Render a chart. Without a release, use the chart's default values."""
-        build = Build(folder)
+        build = Build(folder, is_chart=True, values=set(release.files if release else ()))
         build.files.add(os.path.normpath(f"{folder}/Chart.yaml"))
         place = release.at.place if release else Place(os.path.normpath(f"{folder}/Chart.yaml"), 1)
         if self._helm is None:
             text = f"the chart {folder} is not rendered, its {NOT_VERIFIED}"
             build.problems.append(warning("unread", place.path, place, text, next=_verified(folder, release)))
+            build.partial = True
             return build
         try:
-            _take(build, folder, self._rendered(self._helm, folder, release), place)
+            text, build.asks_the_cluster = self._rendered(self._helm, folder, release)
+            _take(build, folder, text, place)
         except NotRendered as error:
             build.problems.append(_not_rendered(folder, release, place, str(error)))
+            build.partial = True
         return build
 
     def alone(self, folders: list[str]) -> list[Build]:
@@ -106,10 +113,10 @@ class Charts:
         text = f"{len(folders)} charts are not rendered ({few(folders)}), their {NOT_VERIFIED}"
         command = "capi-rollout verify . --helm"
         unread = warning("unread", place.path, place, text, next=command)
-        return [Build(folders[0], problems=[unread])]
+        return [Build(folders[0], problems=[unread], partial=True, is_chart=True)]
 
-    def _rendered(self, helm: str, folder: str, release: Release | None) -> str:
-        """Return the output of `helm template`. Raises NotRendered."""
+    def _rendered(self, helm: str, folder: str, release: Release | None) -> tuple[str, bool]:
+        """Return the output of `helm template`, and whether it depends on the cluster. Raises NotRendered."""
         if link := self._leads_out(folder):
             raise NotRendered(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
@@ -131,13 +138,14 @@ class Charts:
                 )
             except subprocess.TimeoutExpired as error:
                 raise NotRendered(f"it takes longer than {SECONDS} s") from error
+            asks_the_cluster = any(map(_ASKS_THE_CLUSTER.search, _templates(folder)))
         if done.returncode:
             lines = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
             message = next((line for line in lines if line.startswith("Error: ")), lines[-1])
             raise NotRendered(message.removeprefix("Error: "))
         if len(done.stdout) > MOST:
             raise NotRendered("its output exceeds the size limit")
-        return done.stdout
+        return done.stdout, asks_the_cluster
 
     def _leads_out(self, folder: str) -> str | None:
         """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
@@ -150,6 +158,14 @@ class Charts:
                 if real not in ahead:
                     ahead.append(real)  # inside the tree, but it may contain more symlinks
         return None
+
+
+def _templates(folder: str) -> Iterator[str]:
+    """Yield the text of each template of a chart on disk, and of its unpacked subcharts."""
+    for at, _, names in os.walk(folder):
+        for name in names if "templates" in os.path.relpath(at, folder).split(os.sep) else ():
+            with suppress(Unreadable):
+                yield Worktree().text(f"{at}/{name}") or ""
 
 
 def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:

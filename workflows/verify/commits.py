@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterator
+from functools import cached_property
 from pathlib import Path
 
 from workflows.verify import shell
@@ -26,6 +27,8 @@ class Commit:
         """All files and folders."""
         self._opaque: set[str] = set()
         """Symlinks and submodules, below which any path may exist."""
+        self._absent: dict[str, Entry] = {}
+        """The submodules that are not checked out."""
         self.changed: set[str] = set()
         """Files that differ between this commit and the working tree."""
         commit = repository.commit(name)
@@ -49,6 +52,31 @@ class Commit:
                     self._take(inner, inner.commit(entry.id), f"{prefix}{name}/")
                 except NoCommit as error:
                     raise NoCommit(f"submodule {name}: {error}", f"git -C {shell.path(name)} fetch --all") from error
+            else:
+                self._absent[prefix + name] = entry
+
+    def differing(self, other: "Commit | None") -> set[str]:
+        """Return the files and submodules that differ in another commit, or else in the working tree."""
+        if other is None:
+            pinned = self.repository.submodules()
+            absent = {name for name in pinned if not os.path.exists(f"{self.repository.top}/{name}/.git")}
+            was = {name: entry.id for name, entry in self._absent.items()}
+            moved = {name for name in absent | was.keys() if pinned.get(name) != was.get(name)}
+            return self.changed | self._untracked | moved
+        own, others = (
+            {name: entry for name, (_, entry) in each._files.items()} | each._absent for each in (self, other)
+        )
+        return {name for name in own.keys() | others.keys() if own.get(name) != others.get(name)}
+
+    @cached_property
+    def _untracked(self) -> set[str]:
+        repositories = {repository for repository, _ in self._files.values()} | {self.repository}
+        paths = (f"{each.top}/{name}" for each in repositories for name in each.untracked())
+        return set(map(self.repository.inside, paths))
+
+    def links(self) -> dict[str, str]:
+        """Return the target of each symlink, by name."""
+        return {name: self._behind(name) for name in self._opaque if name in self._files}
 
     def is_same(self, path: str) -> bool:
         """Return whether the file is identical in the working tree and in this commit."""
@@ -91,7 +119,7 @@ class Commit:
         archives from `helm dependency build` are not in git, so they are copied from the working tree.
         """
         root = self.repository.inside(folder)
-        if not below(root, [*self.changed]):
+        if not below(root, [*self.changed, *self._untracked]):
             return folder
         files = {
             f"charts/{each.name}": each.read_bytes() for each in Path(folder).glob("charts/*.tgz") if each.is_file()

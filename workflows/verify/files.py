@@ -158,7 +158,7 @@ class Without:
         """
         self._files = files
         self._folder = folder
-        self._patterns = [os.path.normpath(each).strip("/") for each in patterns]
+        self._patterns = patterns
         self._in_git = in_git if in_git(folder) else lambda path: True
         self.left_out: set[str] = set()
 
@@ -192,10 +192,13 @@ class Without:
         return self._files.on_disk(folder, scratch)
 
     def _is_out(self, path: str) -> bool:
-        if not self._patterns:
-            return False
-        trail = trail_of(os.path.relpath(path, self._folder))
-        return any(fnmatchcase(each, pattern) for pattern in self._patterns for each in trail)
+        return is_listed(path, self._folder, self._patterns)
+
+
+def is_listed(path: str, folder: str, patterns: tuple[str, ...]) -> bool:
+    """Return whether one of the patterns, which are relative to `folder`, matches the file or a folder above it."""
+    trail = trail_of(os.path.relpath(path, folder)) if patterns else []
+    return any(fnmatchcase(each, os.path.normpath(pattern).strip("/")) for pattern in patterns for each in trail)
 
 
 def is_read(name: str) -> bool:

@@ -86,7 +86,7 @@ RULES = {
     "reference": "every referenced template, Cluster and control plane exists",
     "immutable": "a changed template has a new name, and immutable fields are unchanged (compared with git)",
     "parallel-deployments": "a commit deletes no pool; in watch mode it rolls one MachineDeployment at most",
-    "teardown": "a commit removes no Namespace or CRD that has machines, and no cluster together with its protection",
+    "teardown": "a commit removes no host in use, Namespace or CRD with machines, nor a cluster with its protection",
     "lock": "the WorkflowTemplate takes one lock per cluster, in `mutexes`",
     "md-upsert": "a change of a MachineDeployment starts no run by itself",
     "plaintext-secret": "no Secret is in git unencrypted",

@@ -127,6 +127,11 @@ class Repository:
         lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
         return {name: about.split()[1] for about, _, name in lines if not about.startswith(SUBMODULE)}
 
+    def submodules(self) -> dict[str, str]:
+        """Return the commit at which the git index pins each submodule, by name."""
+        lines = (line.partition("\t") for line in git(self.top, "ls-files", "--stage", "-z").split("\0") if line)
+        return {name: about.split()[1] for about, _, name in lines if about.startswith(SUBMODULE)}
+
     def holds(self, path: str) -> bool:
         """Return whether git tracks the file or folder, or would: that is, it is not ignored."""
         return self._ignored.isdisjoint(trail_of(self.inside(path)))

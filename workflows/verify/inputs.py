@@ -21,25 +21,24 @@ _PATHS = ("valuesFile", "additionalValuesFiles", "chartHome", "values")
 """The keys of a kustomization's Helm settings that name files or folders."""
 
 
-def is_incomplete(tree: Tree, applier: Applier) -> bool:
+def is_incomplete(applier: Applier) -> bool:
     """Return whether an Argo CD Application or Flux Kustomization may apply manifests that could not be read, such as
     from charts, plugins, remote bases or other repositories.
     """
-    is_elsewhere = any(each.by is applier.by for each in tree.elsewhere)
-    return is_elsewhere or any(each.rule == "unread" for each in applier.problems)
+    return bool(applier.elsewhere) or any(each.rule == "unread" for each in applier.problems)
 
 
 def content_of(tree: Tree, applier: Applier) -> tuple[Any, dict[str, str | None]]:
     """Return the inputs of an applier's object, and the text of each file that it may read."""
     by = applier.by
     charts = tree.charts.folders - tree.charts.used if by is None else {build.folder for build in applier.builds}
-    named = {path for build in applier.builds if build.partial for path in _of_charts(tree, build)}
+    named = {path for build in applier.builds if build.partial for path in of_charts(tree, build)}
     folders = (charts & tree.charts.folders) | named
     inside = (path for folder in folders for path in below(folder, [*tree.templates, *tree.paths]))
     return by and inputs_of(tree, by), {path: tree.sources.text(path) for path in {*applier.files, *named, *inside}}
 
 
-def _of_charts(tree: Tree, build: Build) -> Iterator[str]:
+def of_charts(tree: Tree, build: Build) -> Iterator[str]:
     """Yield the values files and chart folders that a build's `helmCharts` may name."""
     for folder in build.folders:
         content = tree.sources.kustomization(folder)

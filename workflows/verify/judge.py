@@ -20,6 +20,7 @@ from workflows.verify.rules import (
     groups,
     health,
     health_checks,
+    hosts,
     parallel,
     plaintext,
     pools,
@@ -32,7 +33,7 @@ from workflows.verify.rules import (
     uncovered,
     waves,
 )
-from workflows.verify.settings import excluded
+from workflows.verify.settings import settings
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree, load
 
@@ -82,6 +83,8 @@ OF_A_CHANGE = (
     parallel.parallel,
     pruned.pruned,
     teardown.teardown,
+    hosts.hosts,
+    hosts.node_reuse,
     successors.steps,
 )
 NOBODY = "; nothing in this tree applies it"
@@ -149,7 +152,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
     with suppress(NoCommit):
         repository = Repository(folder)
     worktree = Worktree(repository.top if repository else None)
-    patterns = (*options.exclude, *excluded(worktree, folder))
+    patterns = (*options.exclude, *settings(worktree, folder).exclude)
     files = Without(worktree, folder, patterns, repository.holds if repository else lambda path: True)
     sources = Sources(files)
     tree = _load(sources, folder, repository, options.helm)

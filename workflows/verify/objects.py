@@ -9,8 +9,10 @@ from guards.kube.access import (
     ARGO,
     CLUSTER,
     CONTROL_PLANE,
+    INFRASTRUCTURE,
     MACHINE_DEPLOYMENT,
     MACHINE_HEALTH_CHECK,
+    SIDERO,
     WORKFLOW_TEMPLATE_KIND,
     Kind,
 )
@@ -39,6 +41,14 @@ CLUSTER_CLASS = Kind("ClusterClass", CLUSTER.group, "clusterclasses", CLUSTER.ve
 BOOTSTRAP_TEMPLATES = tuple(dict.fromkeys(each.bootstrap_template for each in registry.ADAPTERS))
 CONTROL_PLANE_TEMPLATES = {each.template.name: each.kind.name for each in registry.ADAPTERS}
 """Maps the kind of a ClusterClass's control-plane template to the kind of the control plane created from it."""
+
+HOSTS = {
+    ("metal3.io", "BareMetalHost"): "Metal3Machine",
+    (SIDERO, "Server"): "MetalMachine",
+    ("tinkerbell.org", "Hardware"): "TinkerbellMachine",
+    (INFRASTRUCTURE, "HetznerBareMetalHost"): "HetznerBareMetalMachine",
+}
+"""Maps the (group, kind) of a physical host to the kind of the machines that run on it."""
 
 JUDGED = (
     CLUSTER,
@@ -131,6 +141,10 @@ class Object:
     @property
     def is_machine_kind(self) -> bool:
         return self.group == CLUSTER.group and self.kind in MACHINE_KINDS
+
+    @property
+    def is_host(self) -> bool:
+        return (self.group, self.kind) in HOSTS
 
     @property
     def is_empty(self) -> bool:

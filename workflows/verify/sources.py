@@ -108,7 +108,10 @@ class Sources:
 
     def _parsed(self, path: str) -> list[Node] | None:
         if self._known is not None and self._is_same(path):
-            return self._known.documents(path)
+            found = self._known.documents(path)
+            if path in self._known.problems:
+                self.problems[path] = self._known.problems[path]
+            return found
         try:
             text = self.files.text(path)
         except Unreadable as error:

@@ -203,7 +203,7 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
     return tree
 
 
-def _bring_appliers(tree: Tree) -> bool:
+def brings_appliers(tree: Tree) -> bool:
     """Return whether `verify` may be missing some Applications, Kustomizations or HelmReleases.
 
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
@@ -229,7 +229,7 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     folders = {at for applier in named for build in applier.builds for at in build.folders}
     # Appliers of only templates or workflows do not show what applies the clusters.
     machines = any(item.is_pool or item.is_a(CLUSTER) for applier in named for item in applier.objects)
-    known = machines and not context.anywhere and not _bring_appliers(tree)
+    known = machines and not context.anywhere and not brings_appliers(tree)
     rest = unnamed(
         context,
         [each for each in roots if each not in folders],

@@ -7,7 +7,8 @@ from pathlib import Path
 
 from ci.cluster.edits.generate import Edit
 from workflows.live.insight import Level
-from workflows.plan.files import _compared
+from workflows.plan.accounting.model import Range
+from workflows.plan.files import compared
 from workflows.verify.sources import Sources
 from workflows.verify.tree import load
 
@@ -78,8 +79,9 @@ def planned(one):
     earlier = _sources(one.lab)
     files = InMemory([one.after if each is one.before else each for each in objects(one.lab)])
     later = Sources(files, earlier, lambda path: files.text(path) == earlier.files.text(path))
-    after, before = (load(each, ".", None, set(), None).of(reached=True) for each in (later, earlier))
-    return _compared(after, before, "HEAD")
+    after, before = (load(each, ".", None, set(), None) for each in (later, earlier))
+    changed = {path: path for path, text in files.texts.items() if text != earlier.files.text(path)}
+    return compared(Range(after, before, changed), "HEAD")
 
 
 def answer(one):

@@ -121,10 +121,8 @@ def test_field_that_a_later_release_or_a_client_side_apply_may_admit_is_a_warnin
 
 def test_variable_and_earlier_mistake_are_not_held_against_a_commit(tmp_path):
     before = edit(lab(), "MachineDeployment", (*WORKER, "ofTomorrow"), 1)
-    assert (
-        plan(tmp_path, before, edit(before, "MachineDeployment", (*WORKER, "minReadySeconds"), "${WAIT}")).objections
-        == ()
-    )
+    found = plan(tmp_path, before, edit(before, "MachineDeployment", (*WORKER, "minReadySeconds"), "${WAIT}"))
+    assert (rules(found), rules(found, Level.ERROR)) == (["unread"], [])
 
 
 @pytest.mark.parametrize(

@@ -19,6 +19,8 @@ from workflows.plan.ahead import look_ahead
 from workflows.plan.document import of_cluster, of_files
 from workflows.plan.markdown import markdown
 
+WATCHED = f"{CLUSTER}---\n{yaml.safe_dump(template.build(SITE.model_copy(update={'enforce': False})))}"
+
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("before", "after"), [(True, True), (False, True), (True, False)])
@@ -65,13 +67,17 @@ def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_aft
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("text", "level"), [(GATED, "warning"), (CLUSTER, "error")], ids=["gated", "watched"])
-def test_missing_argo_cd_sync_waves_are_a_warning_in_enforce_mode_and_an_error_in_watch_mode(
-    tmp_path: Path, text: str, level: str
+@pytest.mark.parametrize(
+    ("text", "levels"),
+    [(GATED, {"warning"}), (WATCHED, {"error"}), (CLUSTER, set())],
+    ids=["gated", "watched", "no runs"],
+)
+def test_missing_sync_waves_are_a_warning_in_enforce_mode_an_error_in_watch_mode_and_nothing_without_runs(
+    tmp_path: Path, text: str, levels: set[str]
 ) -> None:
     text = text.replace("argocd.argoproj.io/sync-wave", "example.org/note")
     found = change(tmp_path, text, newer("workers", text=text))
-    assert {each.level for each in found.objections if each.rule == "waves"} == {level}
+    assert {each.level for each in found.objections if each.rule == "waves"} == levels
 
 
 @pytest.mark.thorough

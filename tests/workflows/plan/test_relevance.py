@@ -59,12 +59,12 @@ def test_changed_chart_or_values_of_any_application_cannot_be_evaluated(change: 
     assert (plan.unread, rules(plan)) == (("Kustomization web",), [("unread", "warning")])
 
 
-def test_many_changed_charts_get_one_warning(tmp_path: Path) -> None:
+def test_every_chart_that_reads_a_changed_file_is_named(tmp_path: Path) -> None:
     charts = {f"{name}/kustomization.yaml": CHARTS for name in "abc"} | {
         "more.yaml": "".join(flux(name, name) for name in "abc")
     }
     plan = of_files(compare(tmp_path, TREE | charts, {"values/web.yaml": "replicas: 2\n"}))
-    assert (len(plan.unread), rules(plan)) == (3, [("unread", "warning")])
+    assert (len(plan.unread), rules(plan)) == (3, [("unread", "warning")] * 3)
 
 
 BROKEN = {"web/kustomization.yaml": "resources: [a.yaml, gone.yaml]"}
@@ -78,17 +78,18 @@ VARIABLES = flux("lab", "lab", ", postBuild: {substituteFrom: [{kind: ConfigMap,
     [
         ({"lab/kustomization.yaml": "resources: [all.yaml, gone.yaml]"}, ("build", "error")),
         ({"lab/more.yaml": "a: ["}, ("not-yaml", "error")),
-        ({"web/a.yaml": "apiVersion: cluster.x-k8s.io/v1beta2\nkind: ["}, ("not-yaml", "error")),
+        ({"web/a.yaml": "apiVersion: cluster.x-k8s.io/v1beta2\nkind: ["}, ("not-yaml", "warning")),
         ({"by.yaml": flux("web", "web"), "web/a.yaml": flux("lab", "lab"), **BROKEN}, ("build", "warning")),
         ({"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}, ("build", "warning")),
-        ({"web/a.yaml": SETTINGS.replace("settings", "capi-rollout"), **BROKEN}, ("build", "error")),
-        (OTHERS["local chart"] | {"c/templates/a.yaml": CLUSTER}, ("unread", "warning")),
+        ({"web/a.yaml": SETTINGS.replace("settings", "capi-rollout"), **BROKEN}, ("build", "warning")),
     ],
 )  # fmt: skip
-def test_problem_that_can_affect_a_cluster_is_reported_although_it_is_old(
+def test_old_problem_is_reported_only_if_a_rollout_needs_its_applier(
     more: Manifests, expected: object, tmp_path: Path
 ) -> None:
-    assert rules(of_files(compare(tmp_path, TREE | more, {"other.yaml": "a: 1\n"}))) == [expected]
+    assert rules(of_files(compare(tmp_path / "bump", TREE | more, BUMP))) == [expected]
+    notes = compare(tmp_path / "notes", TREE | more, {"README.md": "Notes\n"})
+    assert (notes.objections, notes.unread, ["capi-rollout verify" in each for each in notes.notes]) == ((), {}, [True])
 
 
 def test_change_to_a_broken_source_of_a_clusters_variables_is_an_error(tmp_path: Path) -> None:
@@ -102,7 +103,7 @@ def test_changed_release_that_does_not_parse_is_an_error(tmp_path: Path) -> None
 
 def test_in_plain_folders_only_a_file_that_had_a_cluster_must_parse(tmp_path: Path) -> None:
     before = {"lab/all.yaml": CLUSTER, "notes.yaml": "a: 1"}
-    assert rules(of_files(compare(tmp_path / "a", before, {"notes.yaml": "a: ["}))) == []
+    assert rules(of_files(compare(tmp_path / "a", before, {"notes.yaml": "a: ["}))) == [("unread", "warning")]
     assert rules(of_files(compare(tmp_path / "b", before, {"lab/all.yaml": "a: ["}))) == [("not-yaml", "error")]
 
 
@@ -161,7 +162,7 @@ def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> N
 def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
     commits: str, edit: Manifests, named: bool, tmp_path: Path
 ) -> None:
-    committed(written(committed(written(tmp_path, TREE)), {"other.yaml": "a: 1\n"}))
+    committed(written(committed(written(tmp_path, TREE)), {"README.md": "Notes\n"}))
     notes = read(str(written(tmp_path, edit)), commits).notes
     assert any(path in note for note in notes for path in edit) is named
 
@@ -196,6 +197,7 @@ def test_replacement_that_writes_a_clusters_variables_cannot_be_evaluated(tmp_pa
         "{source: {name: source, fieldPath: data.V}, targets: [{select: {name: settings}, fieldPaths: [data.V]}]}"
     )
     tree = TREE | {"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, "web/b.yaml": source}
+    tree["lab/all.yaml"] = CLUSTER.replace("version: v1.36.1", "version: ${V:=v1.36.1}")
     tree["web/kustomization.yaml"] = f"resources: [a.yaml, b.yaml]\nreplacements: [{replacement}]\n"
     assert of_files(compare(tmp_path, tree, {"web/b.yaml": source.replace("one", "two")})).unread == (
         "Kustomization web",

@@ -42,9 +42,9 @@ RKE2 = CLUSTER.replace("TalosControlPlane", "RKE2ControlPlane")
         (CLUSTER.replace("replicas: 4", "replicas: 5"), {}, 0),
         (control_plane(2), {"homelab-cp": 1}, 3),
         (control_plane(1), {"homelab-cp": 2}, 3),
-        (RENAMED, {"homelab-workers": 4}, 0),
+        (RENAMED, {"homelab-workers": 4}, 3),
         (without("TalosControlPlane"), {"homelab-cp": 3}, 3),
-        ("# nothing\n", POOLS, 0),
+        ("# nothing\n", POOLS, 3),
     ],
     ids=["fewer", "none", "default", "more", "two", "one", "renamed", "no-control-plane", "everything"],
 )
@@ -153,7 +153,7 @@ def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) 
 def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_unchanged(
     case: str, tmp_path: Path
 ) -> None:
-    assert compare(tmp_path, UNREAD[case][0], {"other.yaml": "a: 1\n"}).unread.popitem()[1] == []
+    assert compare(tmp_path, UNREAD[case][0], {"README.md": "Notes\n"}).unread == {}
 
 
 @pytest.mark.thorough

@@ -50,7 +50,7 @@ def test_cluster_class_pools_are_validated_by_the_same_rules_as_explicitly_defin
 def test_cluster_class_version_upgrade_is_feasible_with_its_pools_replaced_in_sequence(tmp_path: Path) -> None:
     older = topology.TREE | topology.changed("lab.yaml", "v1.36.1", "v1.35.9")
     found = of_files(compare(tmp_path, older, topology.TREE))
-    assert (headline(found.clusters[0]), found.insights) == (
+    assert (headline(found.clusters[0]).partition(";")[0], found.insights) == (
         "feasible: 5 machines to replace in 3 pools, in the order below",
         (),
     )
@@ -121,12 +121,14 @@ def machines(*names: str, version: str = "v1.36.1", disk: str = "sda") -> str:
     return text
 
 
-@pytest.mark.parametrize("after", [machines("a", version="v1.36.2"), machines("a", disk="sdb")])
+@pytest.mark.parametrize(
+    ("after", "kind"), [(machines("a", version="v1.36.2"), "Machine"), (machines("a", disk="sdb"), "MetalMachine")]
+)
 def test_plan_reports_that_it_cannot_evaluate_a_change_to_a_machine_that_belongs_to_no_pool(
-    after: str, tmp_path: Path
+    after: str, kind: str, tmp_path: Path
 ) -> None:
     found = of_files(commit(tmp_path, after, machines("a")))
-    assert (found.unread, [text for text in outputs(found) if NONE in text]) == (("Machine default/a",), [])
+    assert (found.unread, [text for text in outputs(found) if NONE in text]) == ((f"{kind} default/a",), [])
 
 
 @pytest.mark.parametrize(
@@ -165,7 +167,10 @@ def test_helm_chart_is_planned_from_its_rendered_output_only_if_a_helm_binary_is
     folder = committed(written(tmp_path / "tree", CHART))
     committed(written(folder, {"chart/templates/all.yaml": newer("workers")["lab/all.yaml"]}))
     rendered, unrendered = of_files(read(str(folder), commits, str(helm))), of_files(read(str(folder), commits))
-    assert (headline(rendered.clusters[0]), rendered.unread) == ("feasible: 4 machines to replace", ())
+    assert (headline(rendered.clusters[0]).partition(";")[0], rendered.unread) == (
+        "feasible: 4 machines to replace",
+        (),
+    )
     assert (unrendered.clusters, unrendered.unread) == ((), ("Application lab",))
 
 
@@ -200,7 +205,7 @@ def test_plan_reports_that_it_cannot_evaluate_a_changed_version_or_values_of_an_
     case: str, tmp_path: Path
 ) -> None:
     before = INPUTS[case]
-    assert of_files(compare(tmp_path, before, {"other.yaml": "a: 1\n"})).unread == ()
+    assert of_files(compare(tmp_path, before, {"README.md": "Notes\n"})).unread == ()
     for after in ({path: text.replace(*UPGRADE) for path, text in before.items()}, before | {"by.yaml": ""}):
         (name,) = of_files(read(str(written(tmp_path, after)), "HEAD")).unread
         assert name.endswith("edge")

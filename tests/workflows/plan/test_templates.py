@@ -61,8 +61,8 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     tree: Manifests, tmp_path: Path
 ) -> None:
     found = of_files(compare(tmp_path, tree, pointed("workers")))
-    assert headline(found.clusters[0]) == (
-        "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx"
+    assert headline(found.clusters[0]).startswith(
+        "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx, "
     )
 
 
@@ -98,7 +98,7 @@ def test_plan_reports_an_existing_typo_in_a_template_name_only_if_the_commit_tri
     tmp_path: Path,
 ) -> None:
     before = INSIDE | pointed("workers")
-    assert compare(tmp_path / "idle", before, {"other.yaml": "a: 1\n"}).objections == ()
+    assert compare(tmp_path / "idle", before, {"README.md": "Notes\n"}).objections == ()
     assert errors(compare(tmp_path / "rolls", before, newer("workers", text=before["lab/all.yaml"]))) == {
         "missing-template"
     }

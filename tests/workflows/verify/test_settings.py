@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, said, written
 from workflows.cli import app
 from workflows.verify.files import Worktree
-from workflows.verify.settings import excluded
+from workflows.verify.settings import settings
 
 BROKEN = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")
 FILE = ".capi-rollout-verify.yaml"
@@ -41,8 +41,8 @@ def test_verify_skips_files_excluded_in_its_settings_file_without_needing_the_ex
     ("text", "patterns"), [("", ()), ("# nothing\n", ()), ("{}\n", ()), ("exclude: [a, b/c]\n", ("a", "b/c"))]
 )
 def test_empty_or_missing_settings_file_excludes_nothing(text: str, patterns: tuple[str, ...], tmp_path: Path) -> None:
-    assert excluded(Worktree(), str(written(tmp_path, {FILE: text}))) == patterns
-    assert excluded(Worktree(), f"{tmp_path}/gone") == ()
+    assert settings(Worktree(), str(written(tmp_path, {FILE: text}))).exclude == patterns
+    assert settings(Worktree(), f"{tmp_path}/gone") == ((), ())
 
 
 def test_excluded_file_is_still_read_if_a_kustomization_uses_it(tmp_path: Path) -> None:

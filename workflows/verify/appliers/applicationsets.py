@@ -88,6 +88,7 @@ def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
             for place, text in _unknown(item, open_)
         ]
         applier.builds = [replace(build, problems=[*build.problems, *unread]) for build in applier.builds]
+    applier.elsewhere = next((text for _, text in _unknown(item, open_)), "")
     return applier
 
 

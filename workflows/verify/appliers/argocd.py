@@ -90,7 +90,7 @@ def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | 
     build = _read(item, source, spec, folder, context)
     if plugin := source.at("plugin"):
         text = f"the plugin {plugin.text('name') or 'that Argo CD finds'} may change what is in {folder}"
-        build = replace(build, problems=[*build.problems, *_unread(build, item, plugin, text)])
+        build = replace(build, problems=[*build.problems, *_unread(build, item, plugin, text)], by_plugin=True)
         if not any(each.judged for each in build.objects):
             context.elsewhere.append(Elsewhere(item, f"what a plugin makes of {path}", plugin, _manifests(item)))
     return build
@@ -145,6 +145,7 @@ def _directory(item: Object, source: Node, folder: str, context: Context) -> Bui
         context.folders[how] = _read_files(how, context)
     build = replace(context.folders[how], problems=list(context.folders[how].problems))
     if jsonnet := source.at("directory", "jsonnet"):
+        build.partial = True
         build.problems += _unread(build, item, jsonnet, f"what the Jsonnet files of {folder} make is not known here")
     for path in _chosen(how, context.jsonnet):
         context.elsewhere.append(Elsewhere(item, f"what {path} makes", source, _manifests(item)))
@@ -205,7 +206,8 @@ def _release(item: Object, source: Node, spec: Node, folder: str, context: Conte
     settings = tuple(map(_setting, source.items("helm", "parameters")))
     namespace = source.text("helm", "namespace") or spec.text("destination", "namespace")
     name = source.text("helm", "releaseName") or item.name
-    return Release(name, namespace, tuple(filter(None, texts)), source, settings)
+    paths = tuple(path for _, path in files if path)
+    return Release(name, namespace, tuple(filter(None, texts)), source, settings, paths)
 
 
 def _setting(parameter: Node) -> str:

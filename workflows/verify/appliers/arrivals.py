@@ -130,6 +130,9 @@ class _Reader:
                 (applier, [Arrival(item, applier.objects) for item in applier.objects if is_applier(item)])
                 for applier in _appliers(arrival, self._context)
             ]
+            unread = {id(each.by): each.what for each in reversed(self._context.elsewhere)}
+            for applier, _ in found:
+                applier.elsewhere = applier.elsewhere or unread.get(id(applier.by), "")
             self._read[key] = arrival, found, self._context.elsewhere
         return self._read[key][1]
 

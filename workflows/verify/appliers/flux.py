@@ -141,6 +141,9 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
         for entry in item.root.items("spec", "postBuild", "substituteFrom")
     ]
     variables = Variables(item.root, found)
+    if item.root.at("spec", "postBuild"):
+        build.unfilled = build.objects
+        build.supplied = found
     build.objects = [variables.put_into(each) for each in build.objects]
     for node in variables.broken:
         text = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
@@ -172,6 +175,7 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
         return applier
     context.charts.used.add(folder)
     build = context.charts.build(folder, _release(item, namespace, chart, around, context))
+    build.supplied = [(each, context.referred(each, item, around)) for each in item.root.items("spec", "valuesFrom")]
     for each in item.root.items("spec", "postRenderers"):
         if kustomize := each.at("kustomize"):
             build = context.flux_builder.transformed(build, kustomize)
@@ -194,7 +198,7 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
         texts.append(as_text(values))
     target = item.root.text("spec", "targetNamespace")
     name = item.root.text("spec", "releaseName") or (f"{target}-{item.name}" if target else item.name)
-    return Release(name, namespace, tuple(filter(None, texts)), chart)
+    return Release(name, namespace, tuple(filter(None, texts)), chart, files=tuple(path for _, path in files if path))
 
 
 def _looked_at(item: Object, kind: str, url: str) -> str:

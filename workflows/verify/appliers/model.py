@@ -63,6 +63,8 @@ class Applier:
 
     Two Applications with different IDs are never reported for applying the same object, because the guess may be wrong.
     """
+    elsewhere: str = ""
+    """The first of its sources or options that was not read, such as a remote chart. Empty if there is none."""
 
     @cached_property
     def objects(self) -> list[Object]:

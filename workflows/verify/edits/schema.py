@@ -62,6 +62,17 @@ def schema_of(kind: str, version: str) -> Schema:
     return _schemas().get(kind, {}).get(version, {})
 
 
+def is_field(schema: Schema, path: Path) -> bool:
+    """Return whether a schema has the field at the path. Below a field of free form, it has any."""
+    if not schema:
+        return False
+    for key in path:
+        if "properties" in schema and key not in schema["properties"]:
+            return False
+        schema = schema.get("properties", {}).get(key) or schema.get("items") or schema.get("additionalProperties", {})
+    return True
+
+
 def defaulted(schema: Schema, value: Any, *, filled: bool = False) -> Any:
     """Return the value without its null fields, and with the schema's defaults.
 

@@ -34,6 +34,18 @@ class Build:
     """Whether one of those sources is a URL or another repository."""
     by_kustomize: bool = False
     """Whether the objects come from the real kustomize, which follows every feature."""
+    is_chart: bool = False
+    """Whether the folder is a Helm chart, which may read any of its files."""
+    asks_the_cluster: bool = False
+    """Whether a template of the chart depends on the cluster, so that it may render differently there."""
+    by_plugin: bool = False
+    """Whether an Argo CD plugin makes the objects, in which case `objects` are only what the folder contains."""
+    values: set[str] = field(default_factory=set)
+    """The values files that a chart is given."""
+    unfilled: list[Object] = field(default_factory=list)
+    """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
+    supplied: list[tuple[Node, Object | None]] = field(default_factory=list)
+    """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
     prints: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _added: set[int] = field(default_factory=set, compare=False)

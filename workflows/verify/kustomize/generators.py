@@ -47,7 +47,7 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
     for each, key, file in sources(entry):
         text = read(file) if kind == "ConfigMap" else ""
         data |= {name: Node(value, each.place) for name, value in ([(key, text)] if key else _VARIABLE.findall(text))}
-    plain = any(each.at("disableNameSuffixHash") for each in (options, entry.at("options")) if each)
+    plain = any(each.text("disableNameSuffixHash") == "True" for each in (options, entry.at("options")) if each)
     metadata = {
         "name": Node(entry.text("name") + ("" if plain or entry.text("behavior") == "merge" else HASHED), entry.place)
     }

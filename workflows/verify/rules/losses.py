@@ -4,10 +4,19 @@ That is their Namespace, one of their CRDs, or the cluster itself together with 
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from guards.kube.access import CAPI, CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT, pluralized
+from guards.kube.access import (
+    CAPI,
+    CLUSTER,
+    MACHINE,
+    MACHINE_DEPLOYMENT,
+    MACHINE_SET,
+    ROLLOUT_PERMIT,
+    SIDERO,
+    pluralized,
+)
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
 from guards.shared.strict import STEP_LABEL
 from workflows.manifests.admission import deletion, namespaces, protection
@@ -47,8 +56,8 @@ def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
         for applier, item in before.applied
         if applier.reached and (has_machines(item) or (applier.identity, item.key) in permits)
     ]
-    for applier, item, by in _dropped(tree, before):
-        near = (each for each in residents if _is_same_cluster(applier, each[0]))
+    for applier, item, by in released(tree, before, _matters):
+        near = (each for each in residents if is_same_cluster(applier, each[0]))
         if item.key[:2] == NAMESPACE:
             losses = [] if item.name in namespaces.PERMANENT else [each for each in near if _is_in(applier, item, each)]
         elif item.key[:2] == CRD:
@@ -66,23 +75,25 @@ def _fate(applier: Applier, item: Object, by: Object | None) -> Fate:
     return Fate.KEPT if is_owned else fate(item, applier.by, by)
 
 
-def _dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
-    """Yield each Namespace, Cluster API CRD, Cluster and control plane that its applier no longer applies.
+def released(
+    tree: Tree, before: Tree, matters: Callable[[Object], bool]
+) -> Iterator[tuple[Applier, Object, Object | None]]:
+    """Yield each object that `matters` and that its applier no longer applies, with that applier before and after.
 
     An object that moves to another applier counts: the old one prunes it unless the new one happens to be faster.
     """
     alike = grouped(((each.label, each.sign), each) for each in tree.appliers)
     counts = Counter((each.label, each.sign) for each in before.appliers)
     broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
-    owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if _matters(item))
+    owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if matters(item))
     for applier, item in before.applied:
-        if not _matters(item) or applier.reached is not tree.reached or applier.identity in broken:
+        if not matters(item) or applier.reached is not tree.reached or applier.identity in broken:
             continue
         namesakes = alike.get((applier.label, applier.sign), [])
         moved = namesakes if len(namesakes) >= counts[applier.label, applier.sign] else []
         heirs = [each for each in namesakes if each.identity == applier.identity] or moved
         now = owners.get(_identity(applier, item), [])
-        stays = any(other in heirs if applier.by else _is_same_cluster(applier, other) for other in now)
+        stays = any(other in heirs if applier.by else is_same_cluster(applier, other) for other in now)
         if not stays and item.path not in tree.sources.problems:
             yield applier, item, next((each.by for each in heirs), None)
 
@@ -93,10 +104,10 @@ def _matters(item: Object) -> bool:
 
 
 def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
-    return (item.kind, item.name) if item.key[:2] in (NAMESPACE, CRD) else applier.key(item)
+    return (item.kind, item.name) if item.key[:2] in (NAMESPACE, CRD, (SIDERO, "Server")) else applier.key(item)
 
 
-def _is_same_cluster(one: Applier, other: Applier) -> bool:
+def is_same_cluster(one: Applier, other: Applier) -> bool:
     """A folder without an applier is taken to be applied where Argo CD or Flux runs."""
     is_local = one.realm == one.seat and other.realm == other.seat
     return one.realm == other.realm or (is_local and not (one.by and other.by))
@@ -127,7 +138,7 @@ def _protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set
 
     def named(*names: str) -> list[Applied]:
         found = (each for name in names for each in tree.around(applier, name_of).get(name, []))
-        return [each for each in found if _is_same_cluster(applier, each[0])]
+        return [each for each in found if is_same_cluster(applier, each[0])]
 
     if any(each.key[:2] == NAMESPACE and each.label(GATE_LABEL) == GATE_DISABLED for _, each in named(namespace)):
         return set()

@@ -61,11 +61,12 @@ def gated(tree: Tree, applier: Applier, item: Object) -> bool:
     return any(
         owner.realm == applier.realm
         and same_namespace(binding.root.text("spec", "paramRef", "namespace"), item.namespace or applier.namespace)
-        for owner, binding in tree.around(applier, _permit_of).get(permit_name(cluster), [])
+        for owner, binding in tree.around(applier, permit_of).get(permit_name(cluster), [])
     )
 
 
-def _permit_of(item: Object) -> str:
+def permit_of(item: Object) -> str:
+    """Return the name of the parameter of an admission policy binding that denies. Empty for any other object."""
     denies = any(action.value == "Deny" for action in item.root.items("spec", "validationActions"))
     return item.root.text("spec", "paramRef", "name") if denies else ""
 

@@ -15,13 +15,26 @@ from workflows.verify.tree import Tree, name_of
 
 DELETED = "and prunes: that deletes all its machines at once"
 OWNED = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
+UNKNOWN = "which this tree does not show"
 
 
 def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    for _, item, by in dropped(tree, before):
-        if by and _prunes(by, item):
-            text = f"no longer applies {item}, {DELETED if deletes(by, item) else OWNED}"
-            yield warning("parallel-deployments", by, by.place(*PRUNES[by.kind]), text, next=diff(since, item.place()))
+    for applier, item, by in dropped(tree, before):
+        if applier.reached is not tree.reached or fate(item, applier.by, by) is not Fate.DELETED:
+            continue
+        command = diff(since, item.place())
+        if by:
+            text = f"no longer applies {item}, {DELETED if deletes(applier, item, by) else OWNED}"
+            yield warning("parallel-deployments", by, by.place(*PRUNES[by.kind]), text, next=command)
+        else:
+            yield warning("parallel-deployments", item, item.place(), without_applier(applier, item), next=command)
+
+
+def without_applier(applier: Applier, item: Object) -> str:
+    """Describe the removal of a pool whose applier is deleted with it, is a HelmRelease, or is not in the tree."""
+    if applier.by:
+        return f"{item} leaves {applier.label}, which deletes all its machines at once"
+    return f"{item} is no longer applied: all its machines are deleted at once if it is pruned, {UNKNOWN}"
 
 
 def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
@@ -53,14 +66,10 @@ def has_machines(item: Object) -> bool:
     return item.is_a(CLUSTER) or item.is_machine_kind or item.is_control_plane
 
 
-def deletes(by: Object, item: Object) -> bool:
-    """Return whether the Argo CD Application or Flux Kustomization `by` deletes `item` once `item` is removed from git.
+def deletes(applier: Applier, item: Object, by: Object | None) -> bool:
+    """Return whether an item of `dropped` is deleted without a person's request. An unknown applier counts as pruning.
 
-    Both delete only if pruning is enabled. Flux then deletes Clusters and pools. Argo CD deletes only Clusters: it does
-    not prune a pool, because the pool is owned by its Cluster.
+    Argo CD prunes only Clusters. It does not prune a pool, because the pool is owned by its Cluster.
     """
-    return _prunes(by, item) and (by.kind == "Kustomization" or item.is_a(CLUSTER))
-
-
-def _prunes(by: Object, item: Object) -> bool:
-    return fate(item, by, by) is Fate.DELETED
+    is_owned = by is not None and by.kind == "Application" and not item.is_a(CLUSTER)
+    return not is_owned and fate(item, applier.by, by) is Fate.DELETED

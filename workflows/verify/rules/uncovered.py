@@ -90,6 +90,6 @@ def _may_hide(tree: Tree, name: str) -> bool:
 def _may_make(tree: Tree, applier: Applier, name: str) -> bool:
     if any(each.level is Level.ERROR for each in applier.problems) or any(build.remote for build in applier.builds):
         return True
-    if not is_incomplete(tree, applier):
+    if not is_incomplete(applier):
         return False
     return bool(applier.by and applier.by.name in name) or name in repr(content_of(tree, applier))

@@ -1,0 +1,253 @@
+"""Every changed file is understood, unrelated or unread, and only the first two allow "no machine is replaced"."""
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.support.plan.removals import NONE, Manifests, compare, outputs
+from tests.support.verify import topology
+from tests.support.verify.trees import CLUSTER, application, committed, flux, git, newer, written
+from workflows.plan.document import Commits, of_files
+from workflows.plan.files import read
+from workflows.plan.markdown import markdown
+from workflows.plan.screen import screen
+
+pytestmark = pytest.mark.thorough
+
+SETTINGS = ".capi-rollout-verify.yaml"
+PRUNE = ", prune: true"
+TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab", PRUNE) + flux("apps", "apps", PRUNE)}
+
+
+def item(api: str, kind: str, name: str, body: str = "") -> str:
+    return f"---\napiVersion: {api}\nkind: {kind}\nmetadata: {{name: {name}, namespace: flux-system}}\n{body}\n"
+
+
+def release(more: str = "", name: str = "web") -> str:
+    chart = "chart: {spec: {chart: web, version: 1.0.0, sourceRef: {kind: HelmRepository, name: charts}}}"
+    return item("helm.toolkit.fluxcd.io/v2", "HelmRelease", name, f"spec: {{interval: 5m, {chart}{more}}}")
+
+
+def secret(**values: str) -> str:
+    data = {key: f"ENC[AES256_GCM,data:{value}]" for key, value in values.items()}
+    return item("v1", "Secret", "site", f"stringData: {json.dumps(data)}\nsops: {{mac: {hash(str(values))}}}")
+
+
+def edit(tree: Manifests, path: str, old: str, new: str) -> tuple[Manifests, Manifests]:
+    assert old in tree[path], old
+    return tree, {path: tree[path].replace(old, new, 1)}
+
+
+def app(text: str, old: str, new: str, **more: str) -> tuple[Manifests, Manifests]:
+    return edit(
+        TREE | {"apps/a.yaml": text} | {f"apps/{name}.yaml": each for name, each in more.items()},
+        "apps/a.yaml",
+        old,
+        new,
+    )
+
+
+def pool(old: str, new: str) -> tuple[Manifests, Manifests]:
+    return edit(TREE | APP, "lab/all.yaml", old, new)
+
+
+def added(path: str, text: str) -> tuple[Manifests, Manifests]:
+    return TREE | APP, {path: text}
+
+
+def statuses(found: Commits) -> dict[str, str]:
+    return {each.path: each.status for each in found.files}
+
+
+DEPLOYMENT = item("apps/v1", "Deployment", "web", "spec: {template: {spec: {containers: [{image: 'web:1'}]}}}")
+APP = {"apps/web.yaml": DEPLOYMENT}
+MAP = item("v1", "ConfigMap", "values", "data: {values.yaml: 'a: 1'}")
+FROM_MAP = ", valuesFrom: [{kind: ConfigMap, name: values}]"
+FROM_SECRET = flux("lab", "lab", ", postBuild: {substituteFrom: [{kind: Secret, name: site}]}")
+ENCRYPTED = {
+    "by.yaml": FROM_SECRET,
+    "site.yaml": secret(SIZE="a", TOKEN="b"),
+    "lab/all.yaml": CLUSTER.replace("replicas: 4", "replicas: ${SIZE:=4}"),
+}
+NAMES = yaml.safe_dump({"nameReference": [{"kind": "Secret", "fieldSpecs": [{"path": "spec/valuesFrom/name"}]}]})
+ARGO = {"lab/all.yaml": CLUSTER, "by.yaml": application(source="path: lab\n    targetRevision: v1")}
+WAVE = 'argocd.argoproj.io/sync-wave: "-1"'
+HOST = item("metal3.io/v1alpha1", "BareMetalHost", "a", "spec: {online: true, bmc: {address: a, credentialsName: bmc}}")
+REPLACEMENT = "replacements: [{source: {name: values, fieldPath: data.a}, targets: [{select: {name: web}, fieldPaths: [spec.a]}]}]"
+SET = item(
+    "argoproj.io/v1alpha1", "ApplicationSet", "all",
+    "spec: {generators: [{clusters: {selector: {matchLabels: {a: b}}}}], template: {metadata: {name: '{{name}}'},"
+    " spec: {destination: {server: '{{server}}'}, source: {path: lab}}}}",
+)  # fmt: skip
+
+
+def generated(kind: str) -> Manifests:
+    build = f"namespace: flux-system\nresources: [a.yaml]\nconfigurations: [names.yaml]\n{kind[0].lower()}{kind[1:]}Generator: [{{name: values, files: [values.yaml]}}]"
+    texts = {
+        "a": release(FROM_MAP.replace("ConfigMap", kind)),
+        "kustomization": build,
+        "names": NAMES,
+        "values": "a: 1",
+    }
+    return TREE | {f"apps/{name}.yaml": text for name, text in texts.items()}
+
+
+UNREAD = {
+    "generated values": edit(generated("ConfigMap"), "apps/values.yaml", "1", "2"),
+    "generated secret values": edit(generated("Secret"), "apps/values.yaml", "1", "2"),
+    "configuration of kustomize": edit(generated("Secret"), "apps/names.yaml", "valuesFrom", "other"),
+    "null in values": app(release(", values: {a: 1}"), "a: 1", "a: 1, b: null"),
+    "1 for true in values": app(release(", values: {a: 1}"), "a: 1", "a: true"),
+    "new chart": added("apps/new.yaml", release()),
+    "source of a chart": app(item("source.toolkit.fluxcd.io/v1", "HelmRepository", "charts", "spec: {url: a}"), "url: a", "url: b", b=release()),
+    "external values": app(item("external-secrets.io/v1", "ExternalSecret", "x", "spec: {target: {name: values}, data: [1]}"), "[1]", "[2]", b=release(FROM_MAP.replace("ConfigMap", "Secret"))),
+    "replacement into a chart": app(item("v1", "ConfigMap", "values", "data: {a: b}"), "a: b", "a: c", b=release(), kustomization=f"resources: [a.yaml, b.yaml]\n{REPLACEMENT}"),
+    "image in a chart's values": edit(TREE | {"apps/a.yaml": release(", values: {containers: [{image: a}]}"), "apps/kustomization.yaml": "resources: [a.yaml]\nimages: [{name: a, newTag: v1}]"}, "apps/kustomization.yaml", "v1", "v2"),
+    "remote base": edit(TREE | {"apps/kustomization.yaml": "resources: ['https://example.org/a?ref=1']"}, "apps/kustomization.yaml", "=1", "=2"),
+    "map that a remote base may use": app(MAP, "a: 1", "a: 2", kustomization="resources: [a.yaml, 'https://example.org/a']"),
+    "unknown kind": app(item("kro.run/v1alpha1", "Fleet", "a", "spec: {version: 1}"), "version: 1", "version: 2"),
+    "map of an unknown kind": app(MAP, "a: 1", "a: 2", b=item("kro.run/v1alpha1", "Fleet", "a", "spec: {from: values}")),
+    "manifests in a map": app(MAP, "a: 1", "apiVersion: cluster.x-k8s.io/v1beta2"),
+    "provider": app(DEPLOYMENT.replace("name: web", "name: web, labels: {cluster.x-k8s.io/provider: a}"), "web:1", "web:2"),
+    "encrypted variable": edit(ENCRYPTED, "site.yaml", "data:a", "data:c"),
+    "another encrypted variable": edit(ENCRYPTED, "lab/all.yaml", "SIZE", "TOKEN"),
+    "variable of an unknown applier": edit({"all.yaml": CLUSTER.replace("v1.13", "${TALOS}"), "a.yaml": item("v1", "ConfigMap", "a", "data: {TALOS: v1.13}")}, "a.yaml", "v1.13", "v1.14"),
+    "pinned revision": edit(ARGO, "by.yaml", "targetRevision: v1", "targetRevision: v2"),
+    "destination": edit(ARGO, "by.yaml", "destination: {}", "destination: {name: other}"),
+    "end of a suspension": edit({"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab", ", suspend: true")}, "by.yaml", "true", "false"),
+    "renamed Kustomization": edit(TREE | APP, "by.yaml", "name: lab", "name: machines"),
+    "selector of an ApplicationSet": edit({"lab/all.yaml": CLUSTER, "by.yaml": SET}, "by.yaml", "a: b", "a: c"),
+    "kustomization that drops its base": edit({"lab/all.yaml": CLUSTER, "lab/kustomization.yaml": "resources: [all.yaml]", "top/kustomization.yaml": "resources: [../lab, a.yaml]", "top/a.yaml": DEPLOYMENT}, "top/kustomization.yaml", "../lab, ", ""),
+    "forced apply": pool(WAVE, f"{WAVE}\n    argocd.argoproj.io/sync-options: Force=true,Replace=true"),
+    "unknown field that was there": edit({"all.yaml": CLUSTER.replace("replicas: 4", "replicas: 4\n  ofTomorrow: 1")}, "all.yaml", "ofTomorrow: 1", "ofTomorrow: 2"),
+    "stricter health check": pool("checks: {", "checks: {unhealthyNodeConditions: [{type: Ready}], "),
+    "field of a Cluster": pool("  controlPlaneRef", "  infrastructureRef: {kind: A, name: b}\n  controlPlaneRef"),
+    "first size of a pool": (topology.TREE, topology.changed("lab.yaml", "name: one", "name: one\n        replicas: 1")),
+    "class without a Cluster": edit(topology.TREE | {"lab.yaml": CLUSTER}, "class.yaml", "name: config", "name: other"),
+    "image of a host": app(HOST, "online: true", "online: true, image: {url: a}"),
+    "reboot of a host": app(HOST, "name: a,", "name: a, annotations: {reboot.metal3.io: ''},"),
+    "credentials of a host": app(item("v1", "Secret", "bmc", "data: {a: b}"), "a: b", "a: c", b=HOST),
+    "namespace of a host": app(item("v1", "Namespace", "flux-system"), "Namespace", "Service", b=HOST),
+    "yes for true": app(HOST, "online: true", "online: yes"),
+    "late merge key": pool("  replicas: 4\n", "  replicas: 4\n  <<: {replicas: 1}\n"),
+    "values of another tool": added("helmfile/values.yaml", "version: 1\n"),
+    "Jsonnet": added("lib/version.libsonnet", "'v1.36.2'\n"),
+    "ignore file of Flux": added("lab/.sourceignore", "all.yaml\n"),
+    "script that applies": added("deploy.sh", "helm upgrade lab --set version=2\n"),
+    "hidden manifest": added(".hidden/all.yaml", CLUSTER),
+    "exclusion in the same range": (TREE | APP | {"south/all.yaml": CLUSTER.replace("homelab", "south")}, {SETTINGS: "exclude: [south]", "south/all.yaml": ""}),
+    "listing in the same range": (TREE | {"apps/a.yaml": release()}, {SETTINGS: "unrelated: [apps]", "apps/a.yaml": release(", values: {a: 1}")}),
+    "listed variable of a pool": edit(ENCRYPTED | {SETTINGS: "unrelated: ['*']"}, "site.yaml", "data:a", "data:c"),
+}  # fmt: skip
+LISTED = {SETTINGS: "unrelated: [apps]"}
+CLEAR = {
+    "documentation": (*added("docs/a.md", CLUSTER), "unrelated"),
+    "CI": (*added(".github/workflows/lint.yaml", "on: push\njobs: {a: {steps: [{run: yamllint .}]}}\n"), "unrelated"),
+    "output of plan": (*added("plan.json", ""), "unrelated"),
+    "image of a Deployment": (*app(DEPLOYMENT, "web:1", "web:2", b=release()), "unrelated"),
+    "map of a Deployment": (*app(MAP, "a: 1", "a: 2", b=release()), "unrelated"),
+    "manifest beside a remote base": (*app(DEPLOYMENT, "web:1", "web:2", kustomization="resources: [a.yaml, 'https://example.org/a']"), "unrelated"),
+    "comment beside a chart": (*app(release(), "spec:", "# note\nspec:"), "understood"),
+    "interval of a chart": (*app(release(), "5m", "1h"), "understood"),
+    "beside an encrypted variable": (ENCRYPTED, {"README.md": "Notes"}, "unrelated"),
+    "unused encrypted variable": (*edit(ENCRYPTED, "site.yaml", "data:b", "data:c"), "unrelated"),
+    "label beside an encrypted variable": (*edit(ENCRYPTED, "lab/all.yaml", WAVE, f"{WAVE}\n    a: b"), "understood"),
+    "more workers": (*pool("replicas: 4", "replicas: 5"), "understood"),
+    "new host": (*added("lab/host.yaml", HOST), "understood"),
+    "new cluster": (*added("lab/south.yaml", CLUSTER.replace("homelab", "south")), "understood"),
+    "listed chart": (*edit(TREE | LISTED | {"apps/a.yaml": release()}, "apps/a.yaml", "1.0.0", "2.0.0"), "unrelated"),
+    "variable of a listed chart": (*edit(TREE | LISTED | {"apps/a.yaml": release(FROM_MAP), "lab/map.yaml": MAP}, "lab/map.yaml", "a: 1", "a: 2"), "unrelated"),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("case", UNREAD)
+def test_change_that_may_reach_a_machine_is_unread(case: str, tmp_path: Path) -> None:
+    found = of_files(compare(tmp_path, *UNREAD[case]))
+    assert found.unread
+    assert (statuses(found).keys(), "unread" in statuses(found).values()) == (UNREAD[case][1].keys(), True)
+    assert [text for text in outputs(found) if NONE in text] == []
+
+
+@pytest.mark.parametrize("case", UNREAD)
+def test_what_has_not_changed_is_a_constant(case: str, tmp_path: Path) -> None:
+    before, after = UNREAD[case]
+    found = of_files(compare(tmp_path, before | after, {"README.md": "Notes"}))
+    assert (found.exit, found.unread, found.clusters, found.insights) == (0, (), (), ())
+
+
+@pytest.mark.parametrize("case", CLEAR)
+def test_change_that_cannot_reach_a_machine_gets_the_all_clear(case: str, tmp_path: Path) -> None:
+    before, after, status = CLEAR[case]
+    found = of_files(compare(tmp_path, before, after))
+    assert (found.exit, found.unread, found.clusters, statuses(found)) == (0, (), (), dict.fromkeys(after, status))
+
+
+def test_listed_path_hides_no_machine_that_is_seen_to_be_replaced(tmp_path: Path) -> None:
+    assert compare(tmp_path, TREE | APP | {SETTINGS: "unrelated: [lab]"}, newer("workers")).rolled
+
+
+def test_path_can_also_be_listed_for_one_call(tmp_path: Path) -> None:
+    assert compare(tmp_path, *UNREAD["new chart"]).unread
+    assert read(str(tmp_path), "HEAD", unrelated=("apps",)).unread == {}
+
+
+def test_each_file_has_its_own_status_and_the_text_lists_them_on_request(tmp_path: Path) -> None:
+    after = newer("workers") | {"apps/web.yaml": DEPLOYMENT.replace(":1", ":2"), "apps/a*b.yaml": release()}
+    found = of_files(compare(tmp_path, TREE | APP, after))
+    assert statuses(found) == {"apps/a*b.yaml": "unread", "apps/web.yaml": "unrelated", "lab/all.yaml": "understood"}
+    for files in (False, True):
+        texts = [line for line, _ in screen(found, 200, files=files)], list(markdown(found, files=files))
+        assert [any("apps/web.yaml" in line for line in text) for text in texts] == [files, files]
+    assert "| apps/a\\*b.yaml | unread |" in "\n".join(markdown(found, files=True))
+
+
+@pytest.mark.parametrize("commits", ["HEAD~", "HEAD~.."])
+def test_deleted_file_symlink_and_submodule_are_accounted_for(commits: str, tmp_path: Path) -> None:
+    written(tmp_path, TREE | APP | {"shared/host.yaml": HOST, "NOTES.md": "a"})
+    (tmp_path / "lab/host.yaml").symlink_to("../shared/host.yaml")
+    (tmp_path / "vendor").mkdir()
+    committed(tmp_path)
+    for digit in "12":
+        git(tmp_path, "update-index", "--add", "--cacheinfo", f"160000,{digit * 40},vendor")
+        git(tmp_path, "commit", "-qam", "x")
+        written(tmp_path, {"shared/host.yaml": HOST.replace("address: a", "address: b")})
+        (tmp_path / "NOTES.md").unlink(missing_ok=True)
+    found = of_files(read(str(tmp_path), commits))
+    assert statuses(found) == {"NOTES.md": "unrelated", "shared/host.yaml": "unread", "vendor": "unread"}
+
+
+def test_change_outside_the_folder_is_unread(tmp_path: Path) -> None:
+    committed(written(tmp_path, TREE | APP))
+    written(tmp_path, {"by.yaml": flux("lab", "lab", ", patches: [a]")})
+    assert statuses(of_files(read(str(tmp_path / "lab"), "HEAD"))) == {"by.yaml": "unread"}
+
+
+CHART = {
+    "chart/Chart.yaml": "apiVersion: v2\nname: lab\nversion: 1.0.0\n",
+    "chart/templates/all.yaml": CLUSTER,
+    "app.yaml": application(source="path: chart"),
+}
+LIBRARY = {
+    "chart/Chart.yaml": CHART["chart/Chart.yaml"] + "dependencies: [{name: a, version: '>=1.0.0'}]\n",
+    "chart/charts/a/Chart.yaml": "apiVersion: v2\nname: a\nversion: 2.0.0\n",
+}
+
+
+@pytest.mark.parametrize(
+    ("more", "after", "status"),
+    [
+        ({}, {"chart/values.yaml": "a: 1\n"}, "understood"),
+        ({}, {"chart/templates/new.yaml": release()}, "unread"),
+        ({}, {"chart/crds/host.yaml": HOST}, "unread"),
+        ({"chart/templates/a.tpl": '{{ if lookup "v1" "Secret" "a" "b" }}{{ end }}'}, {"chart/values.yaml": "a: 1"}, "unread"),
+        (LIBRARY, {"chart/Chart.yaml": LIBRARY["chart/Chart.yaml"].replace(">=1", ">=2")}, "unread"),
+    ],
+    ids=["values", "untracked template", "not rendered", "lookup", "dependency"],
+)  # fmt: skip
+def test_rendered_chart_is_understood_unless_helm_sees_less_than_the_applier(
+    more, after, status, tool, tmp_path
+) -> None:
+    written(committed(written(tmp_path, CHART | more)), after)
+    assert statuses(of_files(read(str(tmp_path), "HEAD", tool("helm")))) == dict.fromkeys(after, status)

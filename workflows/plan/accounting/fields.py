@@ -1,0 +1,83 @@
+"""Compare two versions of an object, field by field."""
+
+from collections.abc import Iterable, Iterator
+from fnmatch import fnmatchcase
+from typing import Any
+
+from workflows.plan.accounting.kinds import MACHINE_DOMAINS, is_in
+from workflows.verify.edits.values import Path
+from workflows.verify.objects import Object
+from workflows.yamls.located import Node
+
+_DIRECTIVES = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
+"""The domains of the labels and annotations on which a controller of machines, or an applier, may act."""
+_UNDERSTOOD = (
+    *(f"cluster.x-k8s.io/{name}" for name in ("cluster-name", "deployment-name", "paused")),
+    *("node.cluster.x-k8s.io/*", "*.node.cluster.x-k8s.io/*", "clusterctl.cluster.x-k8s.io/*"),
+    *(f"argocd.argoproj.io/{name}" for name in ("sync-wave", "compare-options", "manifest-generate-paths")),
+    *("notifications.argoproj.io/*", "kustomize.toolkit.fluxcd.io/prune", "helm.sh/resource-policy", "helm.sh/chart"),
+)
+_SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
+_KEEPING = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissingResource=")
+_NOT_APPLIED = ("status", "sops")
+
+
+def is_same(one: Node, other: Node) -> bool:
+    """Unlike `==`, this ignores locations, and tells 1 from true."""
+    new, old = one.value, other.value
+    if new is old:
+        return True
+    if type(new) is not type(old):
+        return False
+    if isinstance(new, dict):
+        return new.keys() == old.keys() and all(is_same(node, old[key]) for key, node in new.items())
+    if isinstance(new, list):
+        return len(new) == len(old) and all(map(is_same, new, old))
+    return bool(new == old)
+
+
+def leaves(node: Node, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+    """Yield each scalar, empty list and empty mapping with its path."""
+    below: list[tuple[str | int, Node]] = [*node.entries().items(), *enumerate(node.items())]
+    if not below:
+        yield path, node.value
+    for key, child in below:
+        yield from leaves(child, (*path, key))
+
+
+def edits(new: Node, old: Node) -> dict[Path, tuple[Any, Any]]:
+    """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
+    now, was = dict(leaves(new)), dict(leaves(old))
+    same = {path for path, value in now.items() if path in was and repr(value) == repr(was[path])}
+    return {path: (now.get(path), was.get(path)) for path in now | was if path not in same}
+
+
+def meaningful(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
+    """Return the edits without those that no controller acts on, such as a label of the user's own."""
+    return {path: values for path, values in edits(item.root, old.root).items() if not is_inert(path, values)}
+
+
+def is_inert(path: Path, values: tuple[Any, Any]) -> bool:
+    if is_mark(path):
+        return not _is_directive(str(path[-1]), values)
+    return path[0] in _NOT_APPLIED or (path[0] == "metadata" and path[-1] != "namespace" and len(path) < 3)
+
+
+def is_mark(path: Path) -> bool:
+    """Return whether the path is that of a label or annotation, also of those that a pool passes on."""
+    return path[-3:-1] in (("metadata", "labels"), ("metadata", "annotations")) and "values" not in path[:2]
+
+
+def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
+    if key == _SYNC_OPTIONS:  # `Force` and `Replace` delete the object
+        new, old = ({each.strip() for each in str(value or "").split(",")} - {""} for value in values)
+        return not all(each.startswith(_KEEPING) for each in new ^ old)
+    return is_in(key.partition("/")[0], _DIRECTIVES) and not any(fnmatchcase(key, each) for each in _UNDERSTOOD)
+
+
+def is_under(path: Path, fields: Iterable[str]) -> bool:
+    """Return whether the path is, or is below, one of these dotted fields. A `*` stands for one key or index."""
+    return any(
+        len(path) >= len(keys) and all(key in ("*", seen) for key, seen in zip(keys, path, strict=False))
+        for keys in (each.split(".") for each in fields)
+    )

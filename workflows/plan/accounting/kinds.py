@@ -1,0 +1,86 @@
+"""How each kind of object can reach a machine. A kind that is not listed here can do so in unknown ways."""
+
+import json
+import re
+from enum import Enum, auto
+
+from guards.kube.access import ARGO, CLUSTER, ROLLOUT_PERMIT
+from workflows.verify.objects import APPLIERS, FLUX_SOURCE, Object
+from workflows.verify.rules.appliers import OURS
+
+
+class Role(Enum):
+    MACHINE = auto()
+    """An object of Cluster API, of one of its providers, or of a host inventory."""
+    ORCHESTRATOR = auto()
+    """A part of this tool. It can hold a machine, but replaces none for a commit."""
+    APPLIER = auto()
+    SOURCE = auto()
+    """A Flux source."""
+    DATA = auto()
+    """A ConfigMap, a Secret, or what makes one. It reaches what refers to it."""
+    APPLICATION = auto()
+    """It reaches no machine, unless it names Cluster API."""
+    UNKNOWN = auto()
+
+
+MACHINE_DOMAINS = (CLUSTER.group, "metal3.io", "sidero.dev", "tinkerbell.org")
+NAMES_MACHINES = re.compile(
+    "|".join((*map(re.escape, MACHINE_DOMAINS), "machinedeployment", "baremetalhost", "clusterctl", "talosctl")),
+    re.IGNORECASE,
+)
+_DATA = {
+    *(("", "ConfigMap"), ("", "Secret"), ("bitnami.com", "SealedSecret")),
+    *(("external-secrets.io", kind) for kind in ("ExternalSecret", "SecretStore", "ClusterSecretStore")),
+}
+_CORE = {
+    *("Endpoints", "LimitRange", "Namespace", "PersistentVolume", "PersistentVolumeClaim", "Pod", "PodTemplate"),
+    *("ReplicationController", "ResourceQuota", "Service", "ServiceAccount"),
+}
+_PASSIVE = ("rbac.authorization.k8s.io", "monitoring.coreos.com", "grafana.integreatly.org")
+"""The API groups whose objects only permit or observe, so that they may even name Cluster API."""
+_OF_KUBERNETES = ("apiextensions", "apiregistration", "discovery", "networking", "node", "scheduling", "storage")
+_OF_APPLICATIONS = {
+    *_PASSIVE,
+    *("apps", "autoscaling", "batch", "policy", *(f"{name}.k8s.io" for name in _OF_KUBERNETES)),
+    *("gateway.networking.k8s.io", "snapshot.storage.k8s.io", "autoscaling.k8s.io", "externaldns.k8s.io"),
+    *("cert-manager.io", "trust.cert-manager.io", "keda.sh", "volsync.backube", "postgresql.cnpg.io"),
+    *("cilium.io", "metallb.io", "k8s.cni.cncf.io", "traefik.io", "traefik.containo.us", "gateway.envoyproxy.io"),
+    *("networking.istio.io", "security.istio.io", "ceph.rook.io", "longhorn.io"),
+    *("notification.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"),
+}
+_ADMISSION = "admissionregistration.k8s.io"
+
+
+def role_of(item: Object) -> Role:
+    kind = item.group, item.kind
+    if is_in(item.group, MACHINE_DOMAINS):
+        return Role.MACHINE
+    if kind in APPLIERS:
+        return Role.APPLIER
+    if item.group == FLUX_SOURCE:
+        return Role.SOURCE
+    if not item.group and item.version != "v1":  # such as a transformer of kustomize, or a document of Talos
+        return Role.UNKNOWN
+    is_application = (
+        item.group in _OF_APPLICATIONS
+        or (not item.group and item.kind in _CORE)
+        or (item.group == _ADMISSION and item.kind.startswith("Validating"))
+        or kind == (ARGO, "AppProject")
+    )
+    may_be_ours = is_application or item.group == ARGO or kind == ("", "ConfigMap")
+    if item.is_a(ROLLOUT_PERMIT) or (may_be_ours and OURS in item.name):
+        return Role.ORCHESTRATOR
+    if kind in _DATA:
+        return Role.DATA
+    return Role.APPLICATION if is_application else Role.UNKNOWN
+
+
+def is_in(name: str, domains: tuple[str, ...]) -> bool:
+    """Return whether an API group, or the prefix of a label or annotation, is one of the domains or below one."""
+    return f".{name}".endswith(tuple(f".{each}" for each in domains))
+
+
+def names_machines(item: Object) -> bool:
+    """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
+    return item.group not in _PASSIVE and bool(NAMES_MACHINES.search(json.dumps(item.root.plain())))

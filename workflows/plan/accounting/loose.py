@@ -1,0 +1,82 @@
+"""Account for a changed file that no applier reads. A program outside this tree still may."""
+
+import os
+import re
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+
+from workflows.plan.accounting.differences import as_written
+from workflows.plan.accounting.kinds import NAMES_MACHINES
+from workflows.plan.accounting.model import Account, Difference, Doubt, Range, Status
+from workflows.plan.accounting.readers import has_only_objects
+from workflows.verify import settings
+from workflows.verify.appliers.model import Applier, Engine
+from workflows.verify.files import Unreadable, is_read, within
+from workflows.verify.tree import Tree
+from workflows.yamls.located import Place
+
+_DOCUMENTATION = (
+    *(
+        f"*.{suffix}"
+        for suffix in ("md", "mdx", "rst", "adoc", "txt", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")
+    ),
+    *("*.drawio", "*.excalidraw", "readme", "license", "notice", "changelog", "mkdocs.y*ml"),
+)
+_HOUSEKEEPING = (
+    *(settings.NAME, "rollout.schema.json", "codeowners", "owners", ".gitignore", ".gitkeep", ".editorconfig"),
+    *("*renovate*.json*", ".renovaterc*", "dependabot.y*ml", ".pre-commit-config.y*ml", ".sops.yaml", "labeler.y*ml"),
+    *(".yamllint*", ".markdownlint*", ".prettier*", ".shellcheckrc", ".gitleaks*"),
+)
+_HOUSEKEEPING_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
+_PROGRAMS = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
+_PROGRAM_FOLDERS = (".github", ".forgejo", ".gitea", ".taskfiles")
+_DEPLOYS = re.compile(r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible)\b")
+
+
+def loose(commits: Range, path: str) -> Iterator[Account | Difference | Doubt]:
+    trees = commits.after, commits.before
+    name, *folders = reversed(commits.changed[path].lower().split("/"))
+    texts = [_text(tree, path) for tree in trees]
+
+    def unread(why: str) -> Doubt:
+        return Doubt(path, Place(path, 1), why, frozenset([path]))
+
+    if _matches(name, _DOCUMENTATION):
+        yield Account(path, Status.UNRELATED, "documentation")
+    elif _matches(name, _HOUSEKEEPING) or any(each in _HOUSEKEEPING_FOLDERS for each in folders):
+        yield Account(path, Status.UNRELATED, "settings of a tool that applies nothing")
+    elif None in texts:
+        yield unread("has changed, and is a submodule, a symlink or not text")
+    elif not any(texts):
+        yield Account(path, Status.UNRELATED, "empty")
+    elif not within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
+        yield unread("has changed outside this folder; run plan in the root of the repository")
+    elif (
+        is_read(name)
+        and not any(path in tree.templates for tree in trees)
+        and all(has_only_objects(tree, path) for tree in trees)
+    ):
+        nobody = Applier(path, Engine.UNKNOWN, [], reached=False)
+        now, was = ([(nobody, item) for item in tree.sources.objects(path)] for tree in trees)
+        yield Account(path, Status.UNRELATED, "its objects are the same")
+        yield from as_written(commits, now, was)
+    elif not (_matches(name, _PROGRAMS) or any(each in _PROGRAM_FOLDERS for each in folders)):
+        yield unread("has changed, and nothing in this tree shows what reads it")
+    elif any(pattern.search(text or "") for pattern in (_DEPLOYS, NAMES_MACHINES) for text in texts):
+        yield unread("has changed, and is a program that may apply manifests")
+    else:
+        yield Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
+
+
+def _matches(name: str, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatchcase(name, each) for each in patterns)
+
+
+def _text(tree: Tree, path: str) -> str | None:
+    """Return the text, which is empty if there is no such file. None if something else is at the path."""
+    files = tree.sources.files
+    try:
+        text = files.text(path)
+    except Unreadable:
+        return None
+    return None if text is None and files.has(path) else text or ""

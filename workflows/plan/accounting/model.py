@@ -1,0 +1,116 @@
+"""The terms of the accounting."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import NamedTuple
+
+from workflows.plan.changes import ANYWHERE
+from workflows.plan.changes import Place as Cluster
+from workflows.verify.appliers.model import Applier
+from workflows.verify.findings import Finding
+from workflows.verify.objects import Object
+from workflows.verify.tree import Applied, Tree
+from workflows.yamls.located import Place
+
+Paths = frozenset[str]
+
+
+@dataclass(frozen=True)
+class Range:
+    """The two ends of a git range, and the files in which they differ."""
+
+    after: Tree
+    before: Tree
+    changed: Mapping[str, str]
+    """Each changed file's name in the repository, by its path in the trees."""
+    aliases: Mapping[str, str] = field(default_factory=dict)
+    """The changed file behind each path that leads to one through a symlink."""
+    is_listed: Callable[[str], bool] = lambda path: False
+    """Whether the user has named a path as one that never concerns machines."""
+
+    def among(self, paths: Iterable[str]) -> Paths:
+        """Return the changed files that are, or are behind, these paths."""
+        return frozenset(self.aliases.get(path, path) for path in paths if path in self.changed or path in self.aliases)
+
+
+class Blind(NamedTuple):
+    """A reason why objects may differ in more than their manifests show."""
+
+    name: str
+    """The applier or file to report as unread."""
+    at: Place
+    text: str
+    files: Paths
+    may_delete: bool = False
+
+
+@dataclass(frozen=True)
+class Difference:
+    """An object that is added, removed or edited, or that may be."""
+
+    now: Applied | None
+    was: Applied | None
+    files: Paths
+    """The changed files that may be the cause."""
+    blind: Blind | None = None
+
+    @property
+    def applied(self) -> Applied:
+        found = self.now or self.was
+        assert found
+        return found
+
+    @property
+    def applier(self) -> Applier:
+        return self.applied[0]
+
+    @property
+    def item(self) -> Object:
+        return self.applied[1]
+
+    @property
+    def versions(self) -> list[Object]:
+        return [each[1] for each in (self.now, self.was) if each]
+
+    @property
+    def verb(self) -> str:
+        return "is new" if self.was is None else "is removed" if self.now is None else "has changed"
+
+
+@dataclass(frozen=True)
+class Doubt:
+    """A change that may reach a machine or a host, and whose effect is unknown."""
+
+    name: str
+    """The object, applier or file, as `unread` lists it."""
+    at: Place
+    text: str
+    files: Paths
+    affects: Object | None = None
+    """The object that may differ, if `name` is the cause."""
+    cluster: Cluster = ANYWHERE
+    is_firm: bool = False
+    """True if it is about an applied Cluster API object or host, so that no setting silences it."""
+    finding: Finding | None = None
+    """How a rule reports it, if one does."""
+
+
+def doubt_about(difference: Difference, text: str, at: Place | None = None) -> Doubt:
+    """Return the doubt about an object. If it differs unseen, the doubt names the cause instead."""
+    item = difference.item
+    if blind := difference.blind:
+        return Doubt(blind.name, blind.at, blind.text, blind.files, item)
+    return Doubt(str(item), at or item.place(), text, difference.files)
+
+
+class Status(StrEnum):
+    UNDERSTOOD = "understood"
+    UNRELATED = "unrelated"
+    UNREAD = "unread"
+
+
+class Account(NamedTuple):
+    path: str
+    status: Status
+    why: str

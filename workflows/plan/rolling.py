@@ -1,0 +1,75 @@
+"""Apply the rules of `verify` to the clusters that a range rolls out, and keep what the range causes or needs."""
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from guards.core.gate.machines.versions import numbers
+from guards.kube.access import CLUSTER
+from workflows.plan.changes import Place
+from workflows.plan.commit import Change
+from workflows.plan.enforced import values_at
+from workflows.plan.focus import focused
+from workflows.verify.findings import Finding
+from workflows.verify.judge import Rule
+from workflows.verify.rules import appliers, health, health_checks, pools, references, successors, waves
+from workflows.verify.rules.parallel import gated
+from workflows.verify.tree import Tree
+
+RULES: tuple[Rule, ...] = (
+    appliers.unread,
+    pools.pools,
+    waves.waves,
+    health_checks.health_checks,
+    references.references,
+    successors.rules,
+)
+OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
+"""IDs of the rollout strategy rules, which are ignored for a pool that replaces no machines."""
+
+Sorted = tuple[Finding, bool]
+"""A finding, and whether it concerns the range."""
+
+
+def of_rollouts(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Sorted]:
+    """Yield each finding about a cluster that rolls out, with whether it concerns this change."""
+    earlier = dict(focused(before, rolled))
+    for place, part in focused(after, rolled):
+        names = {change.pool.name for change in rolled[place]}
+        idle = _idle(part, names)
+        is_ordered = bool(values_at(after, place)) or any(
+            gated(after, *each) for each in part.judged if each[1].is_pool
+        )
+        for rule in (*RULES, *((health.health,) if any(map(_is_minor, rolled[place])) else ())):
+            found = list(rule(part))
+            if rule is waves.waves and not is_ordered:  # waves are for a run, which the repository does not have
+                is_new = bool(found) and not any(rule(earlier[place]))
+                yield from ((each, is_new) for each in found)
+                continue
+            aside = [each for each in found if each.object in idle and rule is not health.health]
+            old = {what_it_says(each) for each in rule(earlier[place])} if aside else set()
+            for each in found:
+                is_spared = each.rule in OF_A_STRATEGY and name_in(each) not in names
+                yield each, not is_spared and not (each in aside and what_it_says(each) in old)
+
+
+def _idle(part: Tree, rolling: Collection[str]) -> set[str]:
+    """Return the pools that keep their machines, and the templates that only those use."""
+    objects: dict[bool, set[str]] = {True: set(), False: set()}
+    for applier, item in (each for each in part.judged if each[1].is_pool):
+        templates = (each for _, each in references.referred(part, applier, item) if not each.is_a(CLUSTER))
+        objects[item.name in rolling].update(map(str, (item, *templates)))
+    return objects[False] - objects[True]
+
+
+def what_it_says(found: Finding) -> tuple[str, str, str]:
+    """Return what is equal for the same finding in two commits, even if its line has moved."""
+    return found.rule, found.object, re.sub(r":\d+\b", "", found.text)
+
+
+def name_in(found: Finding) -> str:
+    return re.split("[ /]", found.object)[-1]
+
+
+def _is_minor(change: Change) -> bool:
+    """Return whether the change moves to another Kubernetes minor version."""
+    return numbers(change.before)[:2] != numbers(change.pool.version)[:2]
