@@ -33,3 +33,8 @@ def name(text: str, instead: str = "NAME") -> str:
 def printable(text: str) -> str:
     """Escape control characters, line breaks and bidirectional overrides, for output to a terminal or a log."""
     return "".join(char if char.isprintable() else char.encode("unicode_escape").decode() for char in text)
+
+
+def as_unicode(text: str) -> str:
+    """Escape the bytes of a file name that are not UTF-8, which git accepts and JSON does not."""
+    return text.encode(errors="backslashreplace").decode()

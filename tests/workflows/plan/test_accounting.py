@@ -132,6 +132,16 @@ UNREAD = {
     "namespace of a host": app(item("v1", "Namespace", "flux-system"), "Namespace", "Service", b=HOST),
     "yes for true": app(HOST, "online: true", "online: yes"),
     "late merge key": pool("  replicas: 4\n", "  replicas: 4\n  <<: {replicas: 1}\n"),
+    "first namespace": edit({"all.yaml": CLUSTER.replace("namespace: default", "a: b"), "kustomization.yaml": "resources: [all.yaml]"}, "kustomization.yaml", "resources", "namespace: prod\nresources"),
+    "size as a fraction": pool("replicas: 4", "replicas: 3.0"),
+    "second definition": (TREE | APP | {"lab/host.yaml": HOST}, {"apps/host.yaml": HOST.replace("true", "false")}),
+    "size that a class uses": edit(topology.TREE | topology.changed("class.yaml", "  workers:", "  patches: [{name: builtin.controlPlane.replicas}]\n  workers:"), "lab.yaml", "replicas: 3", "replicas: 5"),
+    "namespace of an applier": app(item("v1", "Namespace", "flux-system"), "Namespace", "Service"),
+    "copied Secret": edit(ENCRYPTED | {"site.yaml": secret(SIZE="a").replace("flux-system", "other")}, "site.yaml", "data:a", "data:c"),
+    "variable in a key": edit({"by.yaml": flux("lab", "lab", ", postBuild: {substitute: {K: a}}"), "lab/a.yaml": release(", values: {'${K}': 1}")}, "by.yaml", "K: a", "K: b"),
+    "Job with kubectl": added("apps/job.yaml", item("batch/v1", "Job", "a", "spec: {command: [kubectl, delete, machine, a]}")),
+    "values like a config file": added("tool/values.yaml", "image: a\nclusters: [{name: a}]\n"),
+    "listed source of a pool": edit(ARGO | {SETTINGS: "unrelated: [by.yaml]"}, "by.yaml", "targetRevision: v1", "targetRevision: v2"),
     "values of another tool": added("helmfile/values.yaml", "version: 1\n"),
     "Jsonnet": added("lib/version.libsonnet", "'v1.36.2'\n"),
     "ignore file of Flux": added("lab/.sourceignore", "all.yaml\n"),
@@ -218,6 +228,11 @@ def test_deleted_file_symlink_and_submodule_are_accounted_for(commits: str, tmp_
     assert statuses(found) == {"NOTES.md": "unrelated", "shared/host.yaml": "unread", "vendor": "unread"}
 
 
+def test_file_name_that_is_not_unicode_is_printed(tmp_path: Path) -> None:
+    found = of_files(compare(tmp_path, *added("a\udcff", "text")))
+    assert all("udcff" in text for text in outputs(found))
+
+
 def test_change_outside_the_folder_is_unread(tmp_path: Path) -> None:
     committed(written(tmp_path, TREE | APP))
     written(tmp_path, {"by.yaml": flux("lab", "lab", ", patches: [a]")})
@@ -229,6 +244,7 @@ CHART = {
     "chart/templates/all.yaml": CLUSTER,
     "app.yaml": application(source="path: chart"),
 }
+LOCAL = release().replace("chart: web", "chart: ./chart").replace("HelmRepository", "GitRepository")
 LIBRARY = {
     "chart/Chart.yaml": CHART["chart/Chart.yaml"] + "dependencies: [{name: a, version: '>=1.0.0'}]\n",
     "chart/charts/a/Chart.yaml": "apiVersion: v2\nname: a\nversion: 2.0.0\n",
@@ -243,8 +259,9 @@ LIBRARY = {
         ({}, {"chart/crds/host.yaml": HOST}, "unread"),
         ({"chart/templates/a.tpl": '{{ if lookup "v1" "Secret" "a" "b" }}{{ end }}'}, {"chart/values.yaml": "a: 1"}, "unread"),
         (LIBRARY, {"chart/Chart.yaml": LIBRARY["chart/Chart.yaml"].replace(">=1", ">=2")}, "unread"),
+        ({"app.yaml": LOCAL}, {"chart/Chart.yaml": CHART["chart/Chart.yaml"].replace("1.0.0", "1.0.1")}, "unread"),
     ],
-    ids=["values", "untracked template", "not rendered", "lookup", "dependency"],
+    ids=["values", "untracked template", "not rendered", "lookup", "dependency", "version under Flux"],
 )  # fmt: skip
 def test_rendered_chart_is_understood_unless_helm_sees_less_than_the_applier(
     more, after, status, tool, tmp_path

@@ -16,7 +16,6 @@ from workflows.plan.accounting.readers import Reader, readers
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.findings import Finding
 from workflows.verify.objects import Object, grouped
-from workflows.verify.settings import NAME
 
 Entry = Account | Difference | Doubt | Finding
 
@@ -121,13 +120,20 @@ class Accounting:
             harmless = all(role_of(each) in (Role.APPLICATION, Role.DATA) for each in several)
             kinds = few(sorted({each.kind for each in several}))
             found[path] = Account(path, Status.UNRELATED if harmless else Status.UNDERSTOOD, f"changes {kinds}")
-        for doubt in self._silenced:
-            found |= {path: Account(path, Status.UNRELATED, f"listed in {NAME}") for path in doubt.files}
+        of_machines = {
+            path
+            for each in self.differences
+            if role_of(each.item) is Role.MACHINE and each.applier.reached
+            for path in each.files
+        }
+        for path in {path for doubt in self._silenced for path in doubt.files} - of_machines:
+            found[path] = Account(path, Status.UNRELATED, "it, or all that it may change, is listed as unrelated")
         for doubt in reversed(self.doubts):
             why = (
                 doubt.text
                 if doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
                 else f"{doubt.name}: {doubt.text}"
             )
-            found |= {path: Account(path, Status.UNREAD, why) for path in doubt.files}
+            causes = doubt.files or self.commits.changed  # such as a folder from which an Application is generated
+            found |= {path: Account(path, Status.UNREAD, why) for path in causes}
         return [found[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]

@@ -1,6 +1,7 @@
 """Decide what a change of an applier, or of its files, can do beyond the objects that were rendered."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from workflows.plan.accounting.builds import copies_values
 from workflows.plan.accounting.fields import is_under, leaves, meaningful
@@ -9,6 +10,7 @@ from workflows.plan.accounting.readers import Reader
 from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.values import Path, dotted
 from workflows.verify.kustomize.build import Build
+from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 
 
@@ -73,18 +75,22 @@ def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
     if not (reader.files or is_redirected):
         return None
     label, files = reader.applier.label, reader.files | reader.upstream
-    what = _what(reader, fields)
+    what, is_firm = _what(reader, fields), is_redirected and any(applies_machines(each) for _, each in reader.sides)
     why = next(filter(None, (unrendered(*side) for side in reader.sides)), "") or _stale_chart(commits, reader)
     # A manifest beside unrendered ones changes only itself, unless kustomize copies its values.
     is_contained = not is_redirected and reader.files == reader.resources and not any(map(_copies, reader.sides))
     if why and not is_contained:
-        return Doubt(label, reader.at, f"{what}, and {why}", files)
+        return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm)
     for path in (each for each in fields if not is_under(each, _FOLLOWED)):
         text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
         if is_under(path, _OF_THE_CONTENT) or any(build.is_chart for build in reader.applier.builds):
-            return Doubt(label, reader.at, text, reader.upstream)
+            return Doubt(label, reader.at, text, reader.upstream, is_firm=is_firm)
         return Blind(label, reader.at, text, reader.upstream)
     return None
+
+
+def applies_machines(applier: Applier) -> bool:
+    return any(has_machines(each) or each.is_host for each in applier.objects)
 
 
 def _copies(side: tuple[Tree, Applier]) -> bool:
@@ -107,18 +113,26 @@ def _what(reader: Reader, fields: list[Path]) -> str:
 
 
 def _stale_chart(commits: Range, reader: Reader) -> str:
-    """Return why both commits may have been rendered from the same files of the working tree."""
+    """Return why the two renderings of a chart may not be what the applier has and gets."""
+    by = reader.applier.by
+    is_by_version = (
+        by and by.kind == "HelmRelease" and by.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
+    )
     for folder in {build.folder for _, applier in reader.sides for build in applier.builds if build.is_chart}:
         if any(commits.after.charts.of(alias) == folder for alias in commits.aliases):
             return "the chart has a symlink to it"
         for path in (each for each in reader.files if each.rpartition("/")[2] in _DEPENDENCIES):
-            now, was = (
-                [each.at("dependencies") for each in tree.sources.documents(path) or ()]
-                for tree in (commits.after, commits.before)
-            )
-            if [each and each.plain() for each in now] != [each and each.plain() for each in was]:
+            if _has_changed(commits, path, "dependencies"):
                 return "the dependencies of the chart are not fetched"
+            if is_by_version and applies_machines(reader.applier) and _has_changed(commits, path, "version"):
+                return "Flux then applies every change since the last version of the chart"
     return ""
+
+
+def _has_changed(commits: Range, path: str, key: str) -> bool:
+    documents = (tree.sources.documents(path) or () for tree in (commits.after, commits.before))
+    now, was = ([node.plain() for each in several if (node := each.at(key))] for several in documents)
+    return now != was
 
 
 def of_manifest(difference: Difference, made: list[tuple[Tree, Applier]]) -> Iterator[Doubt]:
@@ -126,10 +140,13 @@ def of_manifest(difference: Difference, made: list[tuple[Tree, Applier]]) -> Ite
 
     `of_applier` judges those, so this is about what they do not cover.
     """
+    is_firm = any(applies_machines(each) for _, each in made)
     if difference.blind or not made:
-        yield doubt_about(difference, f"{difference.verb}, and nothing in this tree shows what it applies")
+        text = f"{difference.verb}, and nothing in this tree shows what it applies"
+        yield replace(doubt_about(difference, text), is_firm=is_firm)
     elif difference.item.kind == "ApplicationSet":
         is_open = any(each.elsewhere or (each.by and "{{" in repr(each.by.root.plain())) for _, each in made)
         edited = meaningful(*difference.versions) if difference.now and difference.was else {}
         if is_open or not all(is_under(path, _of_spec("generators template")) for path in edited):
-            yield doubt_about(difference, f"{difference.verb}, and not all that it generates is rendered")
+            text = f"{difference.verb}, and not all that it generates is rendered"
+            yield replace(doubt_about(difference, text), is_firm=is_firm)

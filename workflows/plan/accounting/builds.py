@@ -131,14 +131,19 @@ def _with_unknown_variables(reader: Reader) -> Iterator[tuple[Applied, Blind]]:
     if not (now and now.by and was and was.by):
         return
     supplied = [found for each in (now, was) for build in each.builds for _, found in build.supplied]
-    if all(found and found.kind == "ConfigMap" for found in supplied):
-        return
+    is_known = all(found and found.kind == "ConfigMap" for found in supplied)
     settings = [by.root.at("spec", "postBuild") for by in (now.by, was.by)]
     is_rewired = len({repr(each and each.plain()) for each in settings}) > 1
+    if is_known and not is_rewired:
+        return
     earlier = {was.key(item): uses for item, uses in variable_uses(was)}
     for item, uses in variable_uses(now):
-        if uses != earlier.get(now.key(item), uses) or (uses and is_rewired):
-            text = "uses other variables, which a source that is not read may set"
+        if is_known:  # only values are substituted here, but Flux substitutes keys too
+            is_unseen = any("${" in str(path) for path, _ in leaves(item.root))
+        else:
+            is_unseen = uses != earlier.get(now.key(item), uses) or (bool(uses) and is_rewired)
+        if is_unseen:
+            text = "its variables, or their use, have changed, and not all their values are known"
             yield (now, item), Blind(now.label, reader.at, text, reader.shared | (reader.files & {item.path}))
 
 

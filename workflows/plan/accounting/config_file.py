@@ -44,8 +44,10 @@ def config_files(commits: Range) -> Iterator[Account | Doubt | Finding]:
 
 
 def _is_config(document: Node) -> bool:
-    is_named = os.path.basename(document.place.path) == CONFIG_FILE or document.at("image")
-    return bool(is_named and document.items("clusters") and not document.at("kind"))
+    """Under another name than the default, the values of a chart could look like one, so more must fit."""
+    is_named = os.path.basename(document.place.path) == CONFIG_FILE
+    clusters = [each for each in document.items("clusters") if is_named or each.at("infrastructure", "machines")]
+    return bool(clusters and not document.at("kind"))
 
 
 def _named(config: Node) -> Iterator[str]:

@@ -5,17 +5,18 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
 
-from workflows.plan.accounting.appliers import TIMING, unrendered
+from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
 from workflows.plan.accounting.builds import variable_uses
 from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
 from workflows.plan.accounting.kinds import Role, role_of
 from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about
+from workflows.plan.accounting.readers import owner_of
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.appliers.model import Applier
 from workflows.verify.kustomize.generators import HASHED
 from workflows.verify.objects import Object, grouped, same_namespace
 from workflows.verify.rules.references import secrets_of
-from workflows.verify.tree import Applied, Tree, brings_appliers
+from workflows.verify.tree import Applied, Tree, brings_appliers, name_of
 from workflows.yamls.located import Node
 
 _DATA = ("data", "stringData", "binaryData")
@@ -49,11 +50,16 @@ class Consumers:
     def _of_namespace(self, difference: Difference) -> Found:
         """The rule `teardown` judges the Clusters and pools of a Namespace that is removed."""
         name = difference.item.name
-        hosts = [str(item) for by, item in self._tree.applied if item.is_host and by.key(item)[2] == name]
-        others = [str(item) for by, item in self._others if role_of(item) is Role.UNKNOWN and by.key(item)[2] == name]
-        appliers = (each for each in self._tree.appliers if each.by and name in (each.namespace, each.by.namespace))
-        for resident in [*hosts, *others, *(each.label for each in appliers if unrendered(self._tree, each))][:1]:
-            yield replace(doubt_about(difference, f"is removed, and may take {resident} along"), is_firm=bool(hosts))
+        text = "is removed, and may take {} along"
+        for by, item in self._tree.applied:
+            if by.key(item)[2] == name and (item.is_host or role_of(item) is Role.UNKNOWN):
+                yield replace(doubt_about(difference, text.format(item)), is_firm=item.is_host)
+                return
+        for each in (one for one in self._tree.appliers if one.by):
+            is_deleted = each.by is not None and each.by.namespace == name and applies_machines(each)
+            if is_deleted or (name in (each.namespace, owner_of(each)[1]) and unrendered(self._tree, each)):
+                yield replace(doubt_about(difference, text.format(each.label)), is_firm=is_deleted)
+                return
 
     def _of_source(self, difference: Difference, item: Object) -> Found:
         is_edit = difference.now and difference.was and not difference.blind
@@ -61,7 +67,7 @@ class Consumers:
             return
         appliers = [each for each in self._appliers.get(item.name, ()) if _refers(each, item)]
         for applier in appliers:
-            yield _doubt(difference, applier, "and plan does not fetch it")
+            yield replace(_doubt(difference, applier, "and plan does not fetch it"), is_firm=applies_machines(applier))
         others = [each for each in self._mentions.get(item.name, ()) if role_of(each[1]) in (Role.SOURCE, Role.UNKNOWN)]
         yield from (_unseen(difference, each) for each in others if each[1].key != item.key)
         if is_edit and not appliers and not others:
@@ -87,7 +93,7 @@ class Consumers:
     def _for_applier(self, difference: Difference, applied: Applied, applier: Applier, keys: set[str] | None) -> Found:
         owner, item = applied
         assert applier.by
-        if not any(same_namespace(owner.key(item)[2], each) for each in (applier.by.namespace, applier.namespace)):
+        if self._has_its_own(applier, applied):
             return
         if why := unrendered(self._tree, applier):
             yield _doubt(difference, applier, f"and {why}")
@@ -104,6 +110,14 @@ class Consumers:
             else:  # what is left after the substitution, such as a variable in a key
                 left = (each for each in applier.objects if keys and _uses(repr(each.root.plain()), keys))
                 yield from (_unseen(difference, (applier, each)) for each in left)
+
+    def _has_its_own(self, applier: Applier, applied: Applied) -> bool:
+        """Return whether the applier's namespace has a namesake of an object of another. Else it may get a copy."""
+        (owner, item), own = applied, applier.by.namespace if applier.by else ""
+        if same_namespace(owner.key(item)[2], own):
+            return False
+        namesakes = self._tree.around(applier, name_of).get(item.name, ())
+        return any(each.kind == item.kind and by.key(each)[2] == own for by, each in namesakes)
 
     @cached_property
     def _others(self) -> list[Applied]:

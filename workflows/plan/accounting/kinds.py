@@ -25,8 +25,11 @@ class Role(Enum):
 
 
 MACHINE_DOMAINS = (CLUSTER.group, "metal3.io", "sidero.dev", "tinkerbell.org")
+_COMMAND = r"\bkubectl\W.{0,80}\b(machines?|clusters?|servers?|bmh|md|kcp)\b"
 NAMES_MACHINES = re.compile(
-    "|".join((*map(re.escape, MACHINE_DOMAINS), "machinedeployment", "baremetalhost", "clusterctl", "talosctl")),
+    "|".join(
+        (*map(re.escape, MACHINE_DOMAINS), "machinedeployment", "baremetalhost", "clusterctl", "talosctl", _COMMAND)
+    ),
     re.IGNORECASE,
 )
 _DATA = {

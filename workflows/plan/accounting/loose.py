@@ -11,15 +11,12 @@ from workflows.plan.accounting.model import Account, Difference, Doubt, Range, S
 from workflows.plan.accounting.readers import has_only_objects
 from workflows.verify import settings
 from workflows.verify.appliers.model import Applier, Engine
-from workflows.verify.files import Unreadable, is_read, within
+from workflows.verify.files import JSON, YAML, Unreadable, within
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Place
 
 _DOCUMENTATION = (
-    *(
-        f"*.{suffix}"
-        for suffix in ("md", "mdx", "rst", "adoc", "txt", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")
-    ),
+    *(f"*.{suffix}" for suffix in ("md", "mdx", "rst", "adoc", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")),
     *("*.drawio", "*.excalidraw", "readme", "license", "notice", "changelog", "mkdocs.y*ml"),
 )
 _HOUSEKEEPING = (
@@ -36,7 +33,6 @@ _DEPLOYS = re.compile(r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|
 def loose(commits: Range, path: str) -> Iterator[Account | Difference | Doubt]:
     trees = commits.after, commits.before
     name, *folders = reversed(commits.changed[path].lower().split("/"))
-    texts = [_text(tree, path) for tree in trees]
 
     def unread(why: str) -> Doubt:
         return Doubt(path, Place(path, 1), why, frozenset([path]))
@@ -45,14 +41,14 @@ def loose(commits: Range, path: str) -> Iterator[Account | Difference | Doubt]:
         yield Account(path, Status.UNRELATED, "documentation")
     elif _matches(name, _HOUSEKEEPING) or any(each in _HOUSEKEEPING_FOLDERS for each in folders):
         yield Account(path, Status.UNRELATED, "settings of a tool that applies nothing")
-    elif None in texts:
+    elif None in (texts := [_text(tree, path) for tree in trees]):
         yield unread("has changed, and is a submodule, a symlink or not text")
     elif not any(texts):
         yield Account(path, Status.UNRELATED, "empty")
     elif not within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
         yield unread("has changed outside this folder; run plan in the root of the repository")
     elif (
-        is_read(name)
+        name.endswith((*YAML, JSON))
         and not any(path in tree.templates for tree in trees)
         and all(has_only_objects(tree, path) for tree in trees)
     ):

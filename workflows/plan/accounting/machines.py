@@ -14,14 +14,15 @@ from workflows.verify.edits.effect import Effect, of_a_release
 from workflows.verify.edits.schema import is_field, schema_of
 from workflows.verify.edits.values import Path, dotted, is_open
 from workflows.verify.edits.webhooks import objections
-from workflows.verify.objects import CLUSTER_CLASS, Object
+from workflows.verify.objects import CLUSTER_CLASS, Object, same_namespace
 from workflows.verify.rules.changes import both, edited, refused
 from workflows.verify.rules.groups import old_shapes
 from workflows.verify.rules.hosts import Loss
+from workflows.verify.rules.losses import is_same_cluster
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import cluster_of, referred
 from workflows.verify.rules.rejected import reported
-from workflows.verify.tree import Tree
+from workflows.verify.tree import Applied, Tree, name_of
 
 _FOR_NEW_MACHINES = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
 _FIELDS = {
@@ -33,7 +34,17 @@ _FIELDS = {
     (CLUSTER.group, "MachineDrainRule"): ("spec",),
 }
 """The fields that are understood, by (group, kind). Those of pools, templates and Clusters are found otherwise."""
-_MAY_BE_ADDED = ("Template", "Cluster", "ClusterClass", "ClusterIdentity", "ServerClass", "Environment", "Pool", "Rule")
+_MAY_BE_ADDED = (
+    "Template",
+    "Machine",
+    "Cluster",
+    "ClusterClass",
+    "ClusterIdentity",
+    "ServerClass",
+    "Environment",
+    "Pool",
+    "Rule",
+)
 """The endings of the kinds that do nothing until another object refers to them, or that only add machines."""
 
 
@@ -78,18 +89,24 @@ class Machines:
             is_replaced = (item.kind, item.name) in pools  # no other field can do more
             for path, text in [] if is_replaced else list(self._unknown_fields(difference))[:1]:
                 yield doubt_about(difference, text, item.place(*path))
+        elif difference.now and self._exists(difference.now):
+            yield doubt_about(difference, "is defined a second time, and the last one applied wins")
         elif not (self._may_be_added(item) if difference.now else _may_be_removed(item)):
             yield doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
+
+    def _exists(self, added: Applied) -> bool:
+        applier, item = added
+        named = (
+            each for each in self.before.around(applier, name_of).get(item.name, ()) if each[1].key[:2] == item.key[:2]
+        )
+        return any(
+            is_same_cluster(applier, by) and same_namespace(by.key(each)[2], applier.key(item)[2]) for by, each in named
+        )
 
     def _may_be_added(self, item: Object) -> bool:
         if item.is_a(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
             return cluster_of(item) in self._new_clusters
-        return (
-            has_machines(item) or item.is_host or item.kind.endswith(_MAY_BE_ADDED) or self._is_of_a_new_machine(item)
-        )
-
-    def _is_of_a_new_machine(self, item: Object) -> bool:
-        return item.kind.endswith("Machine") or (item.group == BOOTSTRAP and item.kind.endswith("Config"))
+        return has_machines(item) or item.is_host or item.kind.endswith(_MAY_BE_ADDED) or item.group == BOOTSTRAP
 
     def _unknown_fields(self, difference: Difference) -> Iterator[tuple[Path, str]]:
         item, old = difference.versions
@@ -101,7 +118,13 @@ class Machines:
             elif any(map(is_open, values)) and not _is_template(item):
                 yield path, f"{name} has changed, and its value is filled in later"
             elif path[0] == "metadata" and path[-1] == "namespace":
-                continue  # the objects are a pair, so it was only made explicit
+                if (
+                    len({by.key(each)[2] or "default" for by, each in filter(None, (difference.now, difference.was))})
+                    > 1
+                ):
+                    yield path, "may move to another namespace, which deletes it in the old one"
+            elif path[-1] == "replicas" and not all(each is None or type(each) is int for each in values):
+                yield path, f"{name} has changed, and is not written as a whole number"
             elif is_mark(path) and not _is_passed_on(item, path):
                 yield path, f"{name} has changed, and plan does not evaluate that label or annotation"
             elif path != ("apiVersion",) and not self._is_understood(difference, path):
@@ -109,6 +132,8 @@ class Machines:
 
     def _is_understood(self, difference: Difference, path: Path) -> bool:
         item, old = difference.versions
+        if has_machines(item) and path == ("spec", "replicas"):
+            return True
         if item.is_pool:
             return path[0] == "spec" and any(
                 is_field(schema_of(each.kind, each.version), path[1:]) for each in (item, old)
@@ -119,8 +144,6 @@ class Machines:
             return id(item) in self._used and is_under(path, topology.OF_A_CLASS)
         if _is_template(item):  # a ClusterClass elsewhere would roll out an edit that is not rejected
             return id(item) in self._used or bool(refused(item, old)) or not edited(item, old)
-        if has_machines(item):
-            return path == ("spec", "replicas")
         return is_under(path, _FIELDS.get((item.group, item.kind), ()))
 
     def _about(self, item: Object) -> str:

@@ -1,5 +1,6 @@
 """Which edits of a Cluster and of its ClusterClass are understood."""
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -124,6 +125,8 @@ def _topology_inputs(seen: Seen, spec: Node) -> dict[str, Any]:
         return found | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
     parts = ("patches",), ("variables",), ("workers", "machinePools")
     found["its ClusterClass"] = [_plain(of_class.root, "spec", *path) for path in parts]
+    if re.search(r"builtin\.[\w.]*\b(replicas|metadata)", repr(found["its ClusterClass"])):
+        found["a size or a label that its ClusterClass uses"] = [_plain(seen.cluster.root, "metadata"), spec.plain()]
     found["an inline template of its class"] = inline_templates_of(of_class)
     for (pool_class, part), reference in templates_of(of_class).items():
         if not pool_class and part != "infrastructure":
