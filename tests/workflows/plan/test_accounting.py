@@ -133,6 +133,7 @@ UNREAD = {
     "yes for true": app(HOST, "online: true", "online: yes"),
     "late merge key": pool("  replicas: 4\n", "  replicas: 4\n  <<: {replicas: 1}\n"),
     "first namespace": edit({"all.yaml": CLUSTER.replace("namespace: default", "a: b"), "kustomization.yaml": "resources: [all.yaml]"}, "kustomization.yaml", "resources", "namespace: prod\nresources"),
+    "machine template of a class": edit(topology.TREE | {"class.yaml": topology.CLASS.replace("name: machines", "name: other", 1)}, "machines.yaml", "sda", "sdb"),
     "size as a fraction": pool("replicas: 4", "replicas: 3.0"),
     "second definition": (TREE | APP | {"lab/host.yaml": HOST}, {"apps/host.yaml": HOST.replace("true", "false")}),
     "size that a class uses": edit(topology.TREE | topology.changed("class.yaml", "  workers:", "  patches: [{name: builtin.controlPlane.replicas}]\n  workers:"), "lab.yaml", "replicas: 3", "replicas: 5"),

@@ -53,6 +53,7 @@ class Accounting:
         self._take([replace(doubt, files=doubt.files.union(*causes))])
 
     def _entries(self) -> Iterator[Entry]:
+        """Each entry is taken before the next is made, so that the last loop knows which files are left."""
         commits, whole = self.commits, dict[Reader, Blind]()
         every = readers(commits)
         for reader in (each for each in every if each.files or each.is_edited):
@@ -67,9 +68,7 @@ class Accounting:
         yield from differences(commits, every, whole)
         yield from config_files(commits)
         for path in commits.changed:
-            problems = [
-                each for tree in (commits.after, commits.before) for each in tree.sources.problems.get(path, ())
-            ]
+            problems = commits.after.sources.problems.get(path) or commits.before.sources.problems.get(path)
             if problems and path in self._read:
                 yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
             elif path not in self._read:
@@ -129,11 +128,8 @@ class Accounting:
         for path in {path for doubt in self._silenced for path in doubt.files} - of_machines:
             found[path] = Account(path, Status.UNRELATED, "it, or all that it may change, is listed as unrelated")
         for doubt in reversed(self.doubts):
-            why = (
-                doubt.text
-                if doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
-                else f"{doubt.name}: {doubt.text}"
-            )
+            is_named = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
+            why = doubt.text if is_named else f"{doubt.name}: {doubt.text}"
             causes = doubt.files or self.commits.changed  # such as a folder from which an Application is generated
             found |= {path: Account(path, Status.UNREAD, why) for path in causes}
         return [found[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]

@@ -1,5 +1,6 @@
 """Decide whether the rules understand a difference in a Cluster API object or a host. By default they do not."""
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -34,17 +35,7 @@ _FIELDS = {
     (CLUSTER.group, "MachineDrainRule"): ("spec",),
 }
 """The fields that are understood, by (group, kind). Those of pools, templates and Clusters are found otherwise."""
-_MAY_BE_ADDED = (
-    "Template",
-    "Machine",
-    "Cluster",
-    "ClusterClass",
-    "ClusterIdentity",
-    "ServerClass",
-    "Environment",
-    "Pool",
-    "Rule",
-)
+_MAY_BE_ADDED = re.compile("(Template|Machine|Cluster|Class|Identity|Environment|Pool|Rule)$")
 """The endings of the kinds that do nothing until another object refers to them, or that only add machines."""
 
 
@@ -96,17 +87,16 @@ class Machines:
 
     def _exists(self, added: Applied) -> bool:
         applier, item = added
-        named = (
-            each for each in self.before.around(applier, name_of).get(item.name, ()) if each[1].key[:2] == item.key[:2]
-        )
-        return any(
-            is_same_cluster(applier, by) and same_namespace(by.key(each)[2], applier.key(item)[2]) for by, each in named
-        )
+        for by, each in self.before.around(applier, name_of).get(item.name, ()):
+            is_there = is_same_cluster(applier, by) and same_namespace(by.key(each)[2], applier.key(item)[2])
+            if is_there and each.key[:2] == item.key[:2]:
+                return True
+        return False
 
     def _may_be_added(self, item: Object) -> bool:
         if item.is_a(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
             return cluster_of(item) in self._new_clusters
-        return has_machines(item) or item.is_host or item.kind.endswith(_MAY_BE_ADDED) or item.group == BOOTSTRAP
+        return has_machines(item) or item.is_host or bool(_MAY_BE_ADDED.search(item.kind)) or item.group == BOOTSTRAP
 
     def _unknown_fields(self, difference: Difference) -> Iterator[tuple[Path, str]]:
         item, old = difference.versions
@@ -118,10 +108,7 @@ class Machines:
             elif any(map(is_open, values)) and not _is_template(item):
                 yield path, f"{name} has changed, and its value is filled in later"
             elif path[0] == "metadata" and path[-1] == "namespace":
-                if (
-                    len({by.key(each)[2] or "default" for by, each in filter(None, (difference.now, difference.was))})
-                    > 1
-                ):
+                if _has_moved(difference):
                     yield path, "may move to another namespace, which deletes it in the old one"
             elif path[-1] == "replicas" and not all(each is None or type(each) is int for each in values):
                 yield path, f"{name} has changed, and is not written as a whole number"
@@ -135,13 +122,14 @@ class Machines:
         if has_machines(item) and path == ("spec", "replicas"):
             return True
         if item.is_pool:
-            return path[0] == "spec" and any(
-                is_field(schema_of(each.kind, each.version), path[1:]) for each in (item, old)
-            )
+            schemas = (schema_of(each.kind, each.version) for each in (item, old))
+            return path[0] == "spec" and any(is_field(each, path[1:]) for each in schemas)
         if item.is_a(CLUSTER):
             return is_under(path, topology.OF_A_CLUSTER)
         if item.is_a(CLUSTER_CLASS):
             return id(item) in self._used and is_under(path, topology.OF_A_CLASS)
+        if item.is_machine_template and self._used.get(id(item)) and refused(item, old):
+            return False  # a provider without a webhook admits the edit, and the ClusterClass then rolls it out
         if _is_template(item):  # a ClusterClass elsewhere would roll out an edit that is not rejected
             return id(item) in self._used or bool(refused(item, old)) or not edited(item, old)
         return is_under(path, _FIELDS.get((item.group, item.kind), ()))
@@ -151,14 +139,15 @@ class Machines:
         return ", because no pool of this tree uses it" if is_unused else ""
 
     @cached_property
-    def _used(self) -> set[int]:
-        """Return the identities of the templates and ClusterClasses from which the supported pools are made."""
-        found = set[int]()
+    def _used(self) -> dict[int, bool]:
+        """Return the identity of each template and ClusterClass that makes a supported pool, and if a topology does."""
+        found: dict[int, bool] = {}
         for applier, item in (each for each in self.after.applied if each[0].reached):
             if item.is_pool:
-                found.update(id(each) for _, each in referred(self.after, applier, item))
+                for _, each in referred(self.after, applier, item):
+                    found.setdefault(id(each), False)
             elif item.is_a(CLUSTER):
-                found.update(map(id, topology.made_from(self.after, applier, item)))
+                found |= {id(each): True for each in topology.made_from(self.after, applier, item)}
         return found
 
     @cached_property
@@ -169,6 +158,12 @@ class Machines:
     def _new_clusters(self) -> set[str]:
         now, was = ({item.name for _, item in tree.applied if item.is_a(CLUSTER)} for tree in (self.after, self.before))
         return now - was
+
+
+def _has_moved(difference: Difference) -> bool:
+    """Return whether a namespace that is written out, or no longer is, may not be the one that applied without it."""
+    sides = filter(None, (difference.now, difference.was))
+    return len({applier.key(item)[2] or "default" for applier, item in sides}) > 1
 
 
 def _is_template(item: Object) -> bool:

@@ -1,0 +1,38 @@
+"""`verify` and a run compare a Talos control plane with separate code, and agree on which edits replace machines.
+
+tests/guards/kube/capi/test_templates.py shows the same for a MachineDeployment.
+"""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.guards.kube.capi.test_templates import DEEP_EQUAL, differences
+from tests.support.plan.removals import commit
+from tests.support.verify.trees import CLUSTER, loaded
+from workflows.verify.edits.effect import Effect, consequences
+from workflows.verify.rules.changes import both
+
+CONFIG = "{generateType: controlplane, talosVersion: v1.13}"
+
+
+@pytest.mark.parametrize("case", DEEP_EQUAL)
+def test_verify_and_the_run_agree_on_whether_a_talos_configuration_has_changed(case: str, tmp_path: Path) -> None:
+    have, want, _ = DEEP_EQUAL[case]
+    before, after = (loaded(tmp_path, {"all.yaml": CLUSTER.replace(CONFIG, json.dumps(each))}) for each in (have, want))
+    replaced = [each.now[1].kind for each in both(after, before) if each.paths(Effect.REPLACES)]
+    assert replaced == ["TalosControlPlane"] * bool(differences(have, want))
+
+
+def test_consequences_of_each_pool_are_computed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    computed: list[str] = []
+
+    def counted(item: Any, old: Any) -> Any:
+        computed.append(item.name)
+        return consequences(item, old)
+
+    monkeypatch.setattr("workflows.verify.tree.consequences", counted)
+    assert commit(tmp_path, CLUSTER.replace("v1.36.1", "v1.36.2")).rolled
+    assert sorted(computed) == ["homelab-cp", "homelab-storage", "homelab-workers"]
