@@ -22,6 +22,8 @@ from workflows.verify.appliers.model import Applier, Elsewhere, Engine
 from workflows.verify.appliers.places import Places
 from workflows.verify.appliers.unnamed import unnamed
 from workflows.verify.charts import Charts
+from workflows.verify.edits.effect import Consequence, Effect, consequences
+from workflows.verify.edits.values import Path
 from workflows.verify.kustomize import program
 from workflows.verify.kustomize.builder import Builder
 from workflows.verify.objects import Object, grouped, objects_in
@@ -41,6 +43,25 @@ render.
 Applied = tuple[Applier, Object]
 """A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
 name_of: Callable[[Object], str] = attrgetter("name")
+
+
+@dataclass(frozen=True)
+class Pair:
+    """An object that exists before and after a change."""
+
+    now: Applied
+    was: Applied
+
+    def __iter__(self) -> Iterator[Applied]:
+        return iter((self.now, self.was))
+
+    @cached_property
+    def consequences(self) -> list[Consequence]:
+        """Return what the change does to the machines, if the object is a pool."""
+        return consequences(self.now[1], self.was[1]) if self.now[1].is_pool else []
+
+    def paths(self, *effects: Effect) -> list[Path]:
+        return [each.path for each in self.consequences if each.effect in effects]
 
 
 @dataclass
@@ -73,6 +94,8 @@ class Tree:
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
     not_checked: list[Unchecked] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
+    comparisons: "list[tuple[Tree, list[Pair]]]" = field(default_factory=list, init=False, repr=False)
+    """The earlier trees with which the subjects have been paired. See `rules.changes.both`."""
     _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
 
     @cached_property
@@ -180,7 +203,7 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
     return tree
 
 
-def _bring_appliers(tree: Tree) -> bool:
+def brings_appliers(tree: Tree) -> bool:
     """Return whether `verify` may be missing some Applications, Kustomizations or HelmReleases.
 
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
@@ -206,7 +229,7 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     folders = {at for applier in named for build in applier.builds for at in build.folders}
     # Appliers of only templates or workflows do not show what applies the clusters.
     machines = any(item.is_pool or item.is_a(CLUSTER) for applier in named for item in applier.objects)
-    known = machines and not context.anywhere and not _bring_appliers(tree)
+    known = machines and not context.anywhere and not brings_appliers(tree)
     rest = unnamed(
         context,
         [each for each in roots if each not in folders],

@@ -63,6 +63,8 @@ class Applier:
 
     Two Applications with different IDs are never reported for applying the same object, because the guess may be wrong.
     """
+    elsewhere: str = ""
+    """The first of its sources or options that was not read, such as a remote chart. Empty if there is none."""
 
     @cached_property
     def objects(self) -> list[Object]:
@@ -84,7 +86,7 @@ class Applier:
     def folder(self) -> str:
         return self.builds[0].folder if self.builds else "."
 
-    @property
+    @cached_property
     def identity(self) -> str:
         """Return an identifier of this Argo CD Application, Flux object or plain folder.
 
