@@ -20,6 +20,8 @@ from tests.support.export.fixtures import TOOLS
 
 pytestmark = pytest.mark.thorough
 COMPONENTS = tuple(table.REMOVED_FLAGS)
+ADDED = {"WorkloadAwarePreemption": (1, 36), "PodGroupWorkloadExists": (1, 36)}
+"""The removed names that are younger than the previous version of the lab."""
 HIDDEN = re.compile(r'Mark(?:Deprecated|Hidden)\("([-\w]+)"')
 GoModule = Callable[[str], Path]
 
@@ -43,6 +45,10 @@ class Release:
 
     def reached(self, since: dict[str, Minor]) -> set[str]:
         return {name for name, version in since.items() if version <= self.version}
+
+    def offers(self, removed: dict[str, Minor]) -> set[str]:
+        """Return the names that this version has got already, and has not lost yet."""
+        return {name for name, version in removed.items() if ADDED.get(name, (1, 0)) <= self.version < version}
 
     def in_help(self, component: str, pattern: str) -> set[str]:
         return set(re.findall(pattern, output(self.folder / component, "--help"), re.MULTILINE))
@@ -130,7 +136,7 @@ def test_a_flag_is_unknown_exactly_from_its_version_on(release: Release, compone
 def test_a_gate_is_unknown_exactly_from_its_version_on(release: Release) -> None:
     gates = table.REMOVED_GATES
     known = {each for each in release.mentioned(table.API_SERVER, gates) if release.knows_gate(table.API_SERVER, each)}
-    assert known == gates.keys() - release.reached(gates)
+    assert known == release.offers(gates)
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
@@ -163,7 +169,7 @@ def test_emulation_lifts_new_locks_and_keeps_the_older_ones(release: Release) ->
 def test_the_removed_admission_plugins_are_not_offered(release: Release) -> None:
     words = release.in_help(table.API_SERVER, r"\b([A-Z]\w+)[,.]")
     assert "NodeRestriction" in words
-    assert words & table.REMOVED_PLUGINS.keys() == table.REMOVED_PLUGINS.keys() - release.reached(table.REMOVED_PLUGINS)
+    assert words & table.REMOVED_PLUGINS.keys() == release.offers(table.REMOVED_PLUGINS)
 
 
 def test_no_gate_or_plugin_that_the_newest_version_lost_is_missing(

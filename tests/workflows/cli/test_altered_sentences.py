@@ -146,7 +146,7 @@ SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     on_hold: {"nothing"},
     failed_precondition: {"nothing", "safeguards"},
     failing_check: {"nothing", "data"},
-    suspended_for_a_check: {"nothing", "safeguards"},
+    suspended_for_a_check: {"nothing", "safeguards", "data"},
     approval: {"nothing"},
 }
 """Each situation, with the losses of the remedies that `explain` must offer in it."""

@@ -92,7 +92,7 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "no run": (without_a_run, "The rollout of storage is held: no run is active.", f"{SUBMIT} --scope workers"),
     "soak": (soaking, "The rollout is waiting for a soak time to end.", "soaks for 2h"),
     "hook": (pending_hook, "The rollout of storage is held: no run is active.", "the afterMachine hooks of storage-1"),
-    "check": (failing_check, "A health check holds the rollout.", "any soak time and checks of storage-4"),
+    "check": (failing_check, "A health check holds the rollout.", "--machine storage-4"),
     "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
     "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
     "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "If the host of"),
@@ -144,11 +144,11 @@ def test_explain_repeats_the_remedies_of_a_failed_run_although_a_new_run_would_h
     lab.commit(FIRST, SECOND)
     extra_faults.hang(lab.person, f"{FIRST}-4")
     finish(lab.person, tmp_path, enforce="true", workersTimeout="15m", workerOrder=FIRST)
-    faults.not_ready(lab.person, f"{SECOND}-1")
     apply(lab, maxConcurrentUnavailable="3", stuckAfter="3h")
     lab.person.advance(900)
-    assert "downtime" in [each["rule"] for each in lab.document("status")["gate"]["pending"]]
-    assert f"revert or correct the last change to MachineDeployment {FIRST}" in lab.cli("explain").stdout
+    text = lab.cli("explain").stdout
+    assert f"{SECOND}-1 goes next, once a run permits it" in text
+    assert f"revert or correct the last change to MachineDeployment {FIRST}" in text
 
 
 def test_machine_that_no_run_has_seen_down_is_held_and_an_override_warns_of_that(lab: Enforced) -> None:

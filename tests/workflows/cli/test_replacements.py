@@ -123,12 +123,15 @@ def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes
     assert f"replacement of {LAST}  closed" in changes(before, Status.model_validate(lab.document("status")))
 
 
-def test_status_warns_of_a_long_failing_health_check_and_suggests_overriding_the_gate(lab: Enforced) -> None:
+def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_successor(lab: Enforced) -> None:
     fail_after_the_first_machine(lab, 75)
     (insight,) = insights(lab, "check")
-    (command,) = insight["commands"]
-    assert (insight["level"], SEEN in insight["what"], f"--machine {FIRST}-2" in command) == ("warning", True, True)
-    assert commands_in(lab.cli("explain").stdout) == [command]
+    stop, retry = insight["commands"]
+    assert insight["level"] == "warning"
+    assert SEEN in insight["what"]
+    assert stop.startswith("capi-rollout stop ")
+    assert retry == f"capi-rollout submit --cluster homelab --cluster-namespace default --machine {FIRST}-4"
+    assert commands_in(lab.cli("explain").stdout) == [stop, retry]
 
 
 @pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])
@@ -146,5 +149,6 @@ def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(
     found = lab.document("status")["run"]
     assert (found["step"], found["suspendedFor"]) == ("wait-for-window", "check")
     assert not any("window" in lab.cli(verb).stdout for verb in ("status", "explain", "runs"))
-    close, resume = (command for each in insights(lab, "check") for command in each["commands"])
-    assert (LAST in close, resume) == (True, f"argo resume -n argo {RUN}")
+    commands = [command for each in insights(lab, "check") for command in each["commands"]]
+    assert f"argo resume -n argo {RUN}" in commands
+    assert any("patch rolloutpermit" in command and LAST in command for command in commands)

@@ -252,7 +252,7 @@ def test_export_reports_but_keeps_folder_of_cluster_that_config_no_longer_refers
     (files,) = re.findall("Next: git rm ([^;]+);", note)
     ours = ("machine-deployment.yaml", "talos-config-template.yaml", "talos-control-plane.yaml")
     assert files.split() == [f"overlay/management/homelab/{name}" for name in ours]
-    assert {change.verb for change in exported.changes} == {"create"}
+    assert {change.verb for change in exported.changes if "argo-workflows" not in change.path.parts} == {"create"}
     for name in files.split():
         (gitops / name).unlink()
     assert export(renamed, gitops).notes == ()

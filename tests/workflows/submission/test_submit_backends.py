@@ -86,7 +86,10 @@ def test_python_submit_and_wait_match_the_cli(server: FakeApi, run: Run) -> None
     assert not wait(started)
     assert TOKEN not in repr(started)
     assert run("submit", "--scope=workers", "--acknowledge", "--wait").exit_code == 3
-    assert server.posts() == [hera_workflow(SITE, *arguments).to_dict()] * 2
+    posted = server.posts()
+    for workflow in posted:  # a Hera object may be committed, so it names no submitter
+        assert workflow["metadata"]["annotations"].pop("capi-rollout/submitted-by")
+    assert posted == [hera_workflow(SITE, *arguments).to_dict()] * 2
 
 
 def test_succeeded_workflow_without_a_report_step_counts_as_failed(server: FakeApi) -> None:

@@ -138,9 +138,10 @@ def test_job_with_the_mutex_keeps_a_run_queued_and_terminating_that_run_fails_it
 
 def test_step_inside_a_template_with_its_clusters_mutex_fails_instead_of_waiting(installed: Fleet, site: Site) -> None:
     first, _ = installed.labs
-    with own_workflow(site, "deadlock") as workflow:
+    arguments = [Parameter(name="cluster", value=key(first))]  # `rollout` itself refuses a cluster that it can see
+    with own_workflow(site, "deadlock", arguments=arguments) as workflow:
         with Steps(name="locked", synchronization=mutex(site, key(first))) as locked:
-            rollout(site, key(first), name="inner")
+            rollout(site, "{{workflow.parameters.cluster}}", name="inner")
         with Steps(name="all"):
             Step(name="locked", template=locked)
     outer = start(installed, workflow)

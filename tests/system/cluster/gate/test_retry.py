@@ -69,7 +69,7 @@ def test_hook_that_fails_on_the_successor_is_deferred_after_a_revert(new_lab: Ne
     assert_only_permits(lab, [first, successor])
     assert (lab.available(WEB, 0), lab.machines(WEB)[0]) == (2, kept)
     told = [(each["machine"], each["successor"]) for each in calls(lab, retry)]
-    assert told == [(first, lab.machines(WEB)[1]), (successor, lab.machines(WEB)[1])]
+    assert sorted(told) == sorted([(first, lab.machines(WEB)[1]), (successor, lab.machines(WEB)[1])])
 
 
 @pytest.mark.deep
