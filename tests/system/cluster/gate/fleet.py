@@ -13,6 +13,7 @@ from typing import Any
 
 import yaml
 
+from guards.shared.naming import GATE_LIVE, permit_name
 from tests.system.cluster.gate.judge import KINDS, UNGATED, judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab
 from tests.system.cluster.gate.provision import RESTRICTED, _apply_namespace, _install, without_installation
@@ -83,6 +84,13 @@ def is_queued(run: Run) -> bool:
     return any("synchronizationStatus" in node for node in nodes(run, "queue-workers"))
 
 
+def _is_gated(management: Management, namespace: str) -> bool:
+    """The API server loads a new policy with a delay, and a commit during that time would roll out unheld."""
+    probe = "--subresource=status", "--type=merge", "--dry-run=server", "-p", json.dumps({"status": {"probe": True}})
+    patch = "kubectl", "-n", namespace, "patch", "rolloutpermit", permit_name(CLUSTER), *probe
+    return GATE_LIVE in management.run(*patch, check=False).stderr
+
+
 @contextmanager
 def fleet(
     management: Management,
@@ -120,6 +128,9 @@ def fleet(
         site = folder / "rollout.yaml"
         site.write_text(yaml.safe_dump(shared | own | (settings or {})))
         exported = _install(management, site)
+        for place, (_, keys) in zip(places, labs, strict=True):
+            if keys.get("enforce", True):
+                wait_for(f"the admission policy of {place}", partial(_is_gated, management, place), 120, 1)
 
         found = Fleet(management, namespace, site, [])
         for place, (_, keys) in zip(places, labs, strict=True):
