@@ -42,6 +42,12 @@ class Judge:
             self._replayed = len(events), Verdict(self._initial, events)
         return self._replayed[1]
 
+    def states(self) -> Iterator[Verdict]:
+        """Yield the verdict at the start, and after each watch event."""
+        events = sorted(self._events, key=lambda event: event.revision)
+        for count in range(len(events) + 1):
+            yield Verdict(self._initial, events[:count])
+
     def close(self) -> None:
         self._closed.set()
         for thread in self._threads:

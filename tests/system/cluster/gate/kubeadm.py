@@ -8,6 +8,8 @@ import json
 from tests.system.cluster.gate.lab import CLUSTER, CP, Lab
 from tests.system.cluster.management import Object
 
+UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
+
 
 def reconfigure(lab: Lab, pool: str, **fields: object) -> None:
     """Change the kubeadm configuration of a pool, and keep its version."""
@@ -39,6 +41,9 @@ def set_node_condition(lab: Lab, name: str, kind: str, status: str) -> None:
     node = json.loads(lab.management.kubectl(workload, "get", "--raw", f"/api/v1/nodes/{name}"))
     (found,) = (row for row in node["status"]["conditions"] if row["type"] == kind)
     found["status"] = status
+    if kind == "Ready":  # as the node lifecycle controller would
+        taints = [each for each in node["spec"].get("taints", []) if each != UNREACHABLE]
+        node["spec"]["taints"] = [*taints, UNREACHABLE] if status == "Unknown" else taints
     lab.management.kubectl(workload, "replace", "--validate=false", "-f", "-", stdin=json.dumps(node))
 
 
