@@ -17,7 +17,9 @@ from guards.shared.check_specs import decode
 from guards.shared.hooks import Phase, hooks_of
 
 LATE_WRITE = timedelta(seconds=34)
-"""How long the API server can take to store a write that it admitted just before the permit was revoked."""
+"""How long the API server can take to store a write that it has admitted."""
+LATE_REVOCATION = LATE_WRITE + timedelta(seconds=6)
+"""How long a revocation can take to be stored, and to reach the policy's cache."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +152,8 @@ def _pool_of(snapshot: Snapshot, permit: Permit) -> Pool | None:
 def _usable(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     """Return the permits and the overrides of single machines under which a write may still be stored."""
     earliest = snapshot.server_time - LATE_WRITE
-    permits = [each for each in gate.permits if each.revoked_at is None or each.revoked_at > earliest]
+    revoked_since = earliest - LATE_REVOCATION
+    permits = [each for each in gate.permits if each.revoked_at is None or each.revoked_at > revoked_since]
     overrides = [each.as_permit for each in gate.overrides if each.expires_at is None or each.expires_at > earliest]
     return permits + overrides
 

@@ -193,10 +193,11 @@ class LeaseSession:
         Its exit code is None until a step fails or the last step finishes.
         """
         is_last = poll.scopes_with_pools[-1:] == (self.step,)
+        causes = result.findings if result and result.exit is Exit.REFUSED else ()
         last = LastRun(
             run=self.parameters.workflow_uid,
             workflow=self.parameters.workflow_name,
-            generations=supervised(poll),
+            generations=supervised(poll, ended_by_hook=bool(causes) and causes[0].rule == "hook"),
             exit=None,
             sentence="it did not say how it ended",
             at=self._clock.now(),

@@ -46,7 +46,8 @@ def next_run(poll: Poll, **parameters: object) -> Poll:
 def is_starting(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is new and may still come up by itself, so that it needs no remedy."""
     stalled = age(machine.created_at, poll) >= poll.parameters.stuck_after
-    return may_be_starting(machine, poll) and not stalled and (is_empty(poll, machine) or not machine.node)
+    never_ran = not machine.node or (machine.never_available and machine.node_never_ready)
+    return may_be_starting(machine, poll) and not stalled and (never_ran or is_empty(poll, machine))
 
 
 def may_come_up(poll: Poll, machine: Machine) -> bool:

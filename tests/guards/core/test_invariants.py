@@ -78,7 +78,7 @@ def test_quorum_counts_a_control_plane_machine_that_has_no_owner() -> None:
         "unused": permit("cp-2"),
         "expired, but not revoked": permit("cp-2", expires_at=after(-600)),
         "just revoked": permit("cp-2", revoked=0),
-        "revoked almost 34 s ago": permit("cp-2", revoked=33.9),
+        "revoked almost 74 s ago": permit("cp-2", revoked=73.9),
     }),
 )  # fmt: skip
 def test_quorum_forbids_a_second_usable_permit(other) -> None:
@@ -88,7 +88,7 @@ def test_quorum_forbids_a_second_usable_permit(other) -> None:
 @pytest.mark.parametrize(
     "other",
     **cases({
-        "revoked 34 s ago": permit("cp-2", revoked=34),
+        "revoked 74 s ago": permit("cp-2", revoked=74),
         "its machine is gone": permit("cp-0"),
         "for an earlier machine of that name": permit("cp-2", uid="uid-of-a-namesake"),
         "for the same machine": permit("cp-1", revoked=1),
@@ -172,8 +172,8 @@ def test_budget_does_not_let_the_surplus_of_one_pool_make_up_for_another() -> No
     **cases({
         "unused": (OTHER_POOL, {"budget"}),
         "expired, but not revoked": (replace(OTHER_POOL, expires_at=after(-600)), {"budget"}),
-        "revoked almost 34 s ago": (permit("x-old", 2, revoked=33.9), {"budget"}),
-        "revoked just over 34 s ago": (permit("x-old", 2, revoked=34.1), set()),
+        "revoked almost 74 s ago": (permit("x-old", 2, revoked=73.9), {"budget"}),
+        "revoked just over 74 s ago": (permit("x-old", 2, revoked=74.1), set()),
         "for an earlier generation": (replace(OTHER_POOL, generation=0), set()),
         "for an earlier MachineSet of that name": (replace(OTHER_POOL, uid="uid-of-a-namesake"), set()),
     }),
@@ -331,8 +331,8 @@ def test_order_needs_every_control_plane_machine_up_to_date(control_plane) -> No
     ("entries", "expected"),
     **cases({
         "unused": ({"permits": [CP_1]}, {"order"}),
-        "revoked almost 34 s ago": ({"permits": [permit("cp-1", revoked=33.9)]}, {"order"}),
-        "revoked just over 34 s ago": ({"permits": [permit("cp-1", revoked=34.1)]}, set()),
+        "revoked almost 74 s ago": ({"permits": [permit("cp-1", revoked=73.9)]}, {"order"}),
+        "revoked just over 74 s ago": ({"permits": [permit("cp-1", revoked=74.1)]}, set()),
         "its machine is gone": ({"permits": [permit("cp-0")]}, set()),
         "an override": ({"overrides": [override(MACHINE, "cp-1")]}, {"order"}),
     }),
@@ -442,7 +442,7 @@ def test_replacement_that_the_permit_itself_opens_counts_once() -> None:
     assert violated(CP_1, cp=OLD, records=[replace(record("cp", **UNUSED), name="cp-1")], canary=SOAK) == set()
 
 
-@pytest.mark.parametrize(("revoked", "expected"), [(None, {"replacement"}), (33.9, {"replacement"}), (34.1, set())])
+@pytest.mark.parametrize(("revoked", "expected"), [(None, {"replacement"}), (73.9, {"replacement"}), (74.1, set())])
 def test_replacement_is_counted_for_each_usable_permit(revoked, expected) -> None:
     assert violated(CP_1, cp=OLD, w=OLD, permits=[permit("w-old", 2, revoked=revoked)], canary=SOAK) == expected
 

@@ -70,7 +70,8 @@ class World:
         if self.history.attended and (run is None or not run.ending) and not self._is_done():
             operator.look()
         if self.history.attended:
-            longest = TIMEOUT + LONGEST_BACK_OFF + GRACE if run else operator.patience
+            # A run offers the remedies for a failing check only after an hour.
+            longest = max(TIMEOUT + LONGEST_BACK_OFF, HOUR) + GRACE if run else operator.patience
             cluster.over = operator.idle > longest or cluster.seconds > MAX_ACTIVITY
         else:
             cluster.over = operator.idle > DAY + HOUR + 2 * GRACE

@@ -116,6 +116,20 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(81, id="a failed hook needs no acknowledgement, although two pods ran"),
+        pytest.param(152, id="a starting control-plane machine needs no repair"),
+        pytest.param(304, id="a starting worker needs no repair when the budget is exceeded"),
+        pytest.param(300, id="an upgrade cycle names the failed worker"),
+    ],
+)
+def test_advice_is_right_in_a_situation_that_few_seeds_reach(seed: int) -> None:
+    assert_no_violation(draw(seed))
+
+
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", seeds(1, 5, 40))
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
