@@ -155,7 +155,9 @@ def _usable(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     revoked_since = earliest - LATE_REVOCATION
     permits = [each for each in gate.permits if each.revoked_at is None or each.revoked_at > revoked_since]
     overrides = [each.as_permit for each in gate.overrides if each.expires_at is None or each.expires_at > earliest]
-    return permits + overrides
+    # An override can outlive a revert. No controller lowers a current MachineSet, except in a scale-down.
+    current = [s for p in snapshot.pools if p.name not in gate.held_pools for s in p.sets if not s.outdated]
+    return permits + [each for each in overrides if not any(_names(each, machine_set) for machine_set in current)]
 
 
 def _names(permit: Permit, target: Machine | MachineSet) -> bool:
@@ -214,6 +216,9 @@ def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:
 
 def _rank(pool: Pool, machine: Machine) -> tuple[int, float]:
     """A MachineSet deletes the machine with the highest rank first (machineset_deletion_order.go, 1.14)."""
+    moves = any(each.moves and each.uid == machine.machine_set for each in pool.sets)
+    if moves and (machine.updating or not machine.node):
+        return -1, 0  # an in-place update passes it over
     if machine.goes_first:
         return 2, 0
     if machine.failing or machine.updating or not machine.node:

@@ -100,7 +100,7 @@ def test_quorum_ignores_a_permit_that_can_remove_no_other_machine(other) -> None
 
 @pytest.mark.parametrize(("ahead", "expected"), [(0, {"quorum"}), (20, set())])
 def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expected) -> None:
-    poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=20), CP_1])
+    poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=60), CP_1])
     snapshot = replace(poll.snapshot, server_ahead=timedelta(seconds=ahead))
     found = violations(snapshot, poll.parameters, snapshot.gate, CP_1)
     assert {each.invariant for each in found} - {"budget"} == expected
@@ -533,3 +533,7 @@ def test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_chan
 )  # fmt: skip
 def test_replacement_holds_the_control_plane_unless_a_worker_waits_for_its_version(change) -> None:
     assert violated(CP_1, **UPGRADE | change) == {"replacement"}
+
+
+def test_budget_assumes_that_an_in_place_update_passes_over_a_worker_without_a_node() -> None:
+    assert violated(permit("w-old", 2), w="old old old+nodeless", w_pool=sets(3, 0, moves=True)) == {"budget"}

@@ -14,7 +14,7 @@ from guards.core.gate.machines.health import is_down, is_stable
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import Loss, removals
 from guards.core.model import Pool
-from guards.core.poll import budget_of, is_in_update, is_ready
+from guards.core.poll import budget_of, is_available, is_in_update, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import few, names
 from guards.parameters import SCOPES, BudgetScope, Scope
@@ -88,7 +88,13 @@ def no_longer_free(request: Request) -> Iterator[Finding]:
     It would if an earlier permit is used too, or if a scale-down takes a healthy worker and keeps one that is down.
     """
     poll, pool, removal = request.poll, request.pool, request.removal
-    if not removal.free or unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
+    if not removal.free:
+        return
+    # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
+    available = [machine for machine in poll.snapshot.machines_in(pool) if is_available(machine)]
+    staying = [machine for machine in available if machine not in removal.machines]
+    takes_a_needed_one = len(staying) < min(len(available), pool.replicas)
+    if not takes_a_needed_one and unavailable(poll, pool, [removal.permit]) <= unavailable(poll, pool):
         return
     kept_down = []
     for machine in living(poll.snapshot.machines_in(pool)):

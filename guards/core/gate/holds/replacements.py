@@ -16,7 +16,7 @@ from guards.core.gate.conditions.data_safety import (
     stranded_workers,
     with_data,
 )
-from guards.core.gate.conditions.records import is_guarded, open_replacements, pool_of
+from guards.core.gate.conditions.records import is_guarded, open_replacements, other_replacements, pool_of
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import is_open
 from guards.core.gate.machines.order import living
@@ -66,9 +66,13 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     poll, removal = request.poll, request.removal
     limit = most_open(poll, *SCOPES)
     recorded = {record.name for record in counted_against(poll, request.pool, removal)}
+    # Every replacement counts against a guarded one, also against one that gets its permit at this poll.
+    all_count = any(is_guarded(poll, key_of(pool)) and with_data(earlier) for pool, earlier in request.allowed_ahead)
+    if all_count and not is_guarded(poll, key_of(request.pool)):
+        recorded |= {record.name for record in other_replacements(poll, removal.machines)}
     opening = []
     for pool, earlier in request.allowed_ahead:
-        if _either_is_guarded(request, pool):
+        if all_count or _either_is_guarded(request, pool):
             opening += [machine for machine in with_data(earlier) if machine.name not in recorded]
     count = len(recorded) + len(opening) + len(with_data(removal))
     if opening and count > limit:

@@ -16,11 +16,23 @@ from guards.core.gate.transitions import granted
 from guards.core.invariants import Violation, violations
 from guards.core.poll import Poll
 from guards.parameters import Scope
+from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
-from tests.support.gate.polls import SOAK, STATES, machine_set, make_poll, permit, record, with_gate
+from tests.support.gate.polls import NEW, OLD, SOAK, STATES, machine_set, make_poll, override, permit, record, with_gate
 
-ODD = sorted(STATES.keys() - {"old", "new", "v1.34", "v1.9"})
+ODD = sorted(STATES.keys() - {"old", "new", "v1.34", "v1.9"}) + ["just-ready", "unavailable"] * 3
 GUARDS = ["", SOAK, '{"workers/x": {"soak": "10m"}}', '{"": {"soak": "1h"}}']
+OVERRIDES = [
+    *[[]] * 8,
+    [override("MachineDeployment", "x")],
+    [override("Machine", "cp-1")],
+    [override("MachineSet", "x-old", generation=1, floor=1)],
+    [override("MachineSet", "x-new", generation=1, floor=1)],
+]
+
+
+def strict(poll: Poll) -> Poll:
+    return with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools.parse("*")))
 
 
 def draw_machines(random: Random, ages: list[str]) -> str:
@@ -38,8 +50,13 @@ def draw_workers(random: Random, name: str) -> dict:
     living = [each for each in machines.split() if "deleting" not in each and "orphaned" not in each]
     old = sum("old" in each for each in living)
     lowered = max(old + random.choice([0, 0, 0, 0, -1, 1]), 0)
-    own = machine_set(f"{name}-old", lowered), machine_set(f"{name}-new", len(living) - old)
-    return {name: machines, f"{name}_pool": {"sets": own, "deletion_order": random.choice(["", "Oldest", "Newest"])}}
+    outdated = machine_set(f"{name}-old", lowered, moves=random.random() < 0.15)
+    pool = {
+        "sets": (outdated, machine_set(f"{name}-new", len(living) - old)),
+        "replicas": len(machines.split()) + random.choice([0, 0, 0, 0, -1, -1, -2, 1]),
+        "deletion_order": random.choice(["", "Oldest", "Newest"]),
+    }
+    return {name: machines, f"{name}_pool": pool}
 
 
 def draw(seed: int) -> Poll:
@@ -50,15 +67,18 @@ def draw(seed: int) -> Poll:
         successor = random.choice(["", f"{pool}-1", f"{pool}-2"])
         stored.append(record(pool, successor, was_ready=random.random() < 0.7))
     permits = []
-    for each in random.sample([("cp-2", None), ("w-old", 2), ("x-old", 2)], random.choice([0, 0, 1])):
-        earlier = permit(*each, revoked=random.choice([None, 10, 37, 60]))
+    for each in random.sample([("cp-2", None), ("w-old", 2), ("x-old", 2), ("w-new", 2)], random.choice([0, 0, 1])):
+        earlier = permit(*each, revoked=random.choice([None, 10, 77, 100]))
         permits.append(random.choice([earlier, replace(earlier, uid="uid-before-a-restore")]))
     poll = make_poll(
         cp=control_plane, **draw_workers(random, "w"), **draw_workers(random, "x"), records=stored, permits=permits,
-        canary=random.choice(GUARDS), maxConcurrentUnavailable=random.choice([1, 1, 2, 3]),
+        overrides=random.choice(OVERRIDES), canary=random.choice(GUARDS),
+        maxConcurrentUnavailable=random.choice([1, 1, 2, 3]),
         budgetScope=random.choice(["scope", "cluster"]), repair=random.random() < 0.1,
         repairMachines=random.choice(["", "", "w-1", "w-1,w-2", "cp-1"]),
     )  # fmt: skip
+    if random.random() < 0.5:
+        poll = strict(poll)
     machines = tuple(replace(m, created_at=after(-86_400 * random.randint(1, 9))) for m in poll.snapshot.machines)
     return replace(poll, snapshot=replace(poll.snapshot, machines=machines))
 
@@ -78,3 +98,26 @@ def test_second_check_accepts_every_permit_that_the_holds_allow(count: int) -> N
     results = [(seed, found) for seed in range(count) for found in second_opinions(draw(seed))]
     assert len(results) > count / 10
     assert [(seed, found) for seed, found in results if found] == []
+
+
+def allowed_names(poll: Poll) -> list[str]:
+    assert not any(second_opinions(poll))
+    return [each.name for each in wanted(poll, Scope.WORKERS)]
+
+
+@pytest.mark.parametrize(("revoked", "expected"), [(1, []), (79, []), (80, ["cp-1"])])
+def test_workers_permit_holds_the_control_plane_during_its_grace_even_after_a_revert(revoked, expected) -> None:
+    poll = make_poll(cp=OLD, w=NEW, permits=[permit("w-new", 2, revoked=revoked)], canary=SOAK)
+    assert allowed_names(poll) == expected
+
+
+def test_unguarded_removal_does_not_push_a_guarded_one_of_the_same_poll_over_the_limit() -> None:
+    surplus, canary = "new new new new", '{"workers/w": {"soak": "1h"}}'
+    poll = make_poll(cp=OLD, w=surplus, x=surplus, canary=canary, maxConcurrentUnavailable=2)
+    assert allowed_names(strict(poll)) == ["cp-1", "w-new"]
+
+
+@pytest.mark.parametrize("other", ["off", "unmet"])
+def test_scale_down_does_not_take_a_worker_that_has_just_become_ready_beside_one_that_is_down(other: str) -> None:
+    poll = make_poll(cp=OLD, w=f"new new new+unavailable+marked new+{other}")
+    assert allowed_names(strict(poll)) == ["cp-1"]

@@ -170,6 +170,10 @@ class Review:
                 return BROKEN_MEMBER
             if any(not state.pools[other.pool].can_create for state in self._recent_states()):
                 return WAITS_FOR_VERSION
+        context = self.event.at, self.history, self.replacements
+        waits_for_the_check = other.filled <= self.event.at < other.rebuilt
+        if waits_for_the_check and any(is_named_retry(seen, state, *context) for seen, state in self._recent(machine)):
+            return RETRY
         return self._unless_open(other)
 
     def _unless_open(self, other: Replacement) -> str:

@@ -157,4 +157,6 @@ def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacemen
     at_fault = not machine.available or state.source_broken
     if not state.check_passes and machine.had_node and at_fault and not never_ready:
         return "a failing check may guard the last copy"
+    if not (state.check_passes or machine.stores or any(each.is_open(state.at) for each in own)):
+        return "a machine without storage cannot be retried once its replacement has closed"
     return ""

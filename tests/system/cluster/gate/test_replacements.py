@@ -30,10 +30,12 @@ def needs_attention(lab: Lab) -> bool:
 def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new_lab: NewLab) -> None:
     """A storage rebuild can fill a disk.
 
-    The test uses kubeadm because the fake Talos provider would reset the Node's conditions. A third control-plane
-    machine would be newer than the workers, and count as an unconfirmed successor. The worker would then need its name.
+    The test uses kubeadm because the fake Talos provider would reset the Node's conditions. The workers come last:
+    a newer control-plane machine would count as an unconfirmed successor, and the worker would then need its name.
     """
-    lab = new_lab({CP: 1, WEB: 2}, layout=KUBEADM, settings=CHECKED)
+    lab = new_lab({CP: 3, WEB: 0}, layout=KUBEADM, settings=CHECKED)
+    lab.change(WEB, {"replicas": 2})
+    wait_for_lab("the workers", lambda: lab.available(WEB, 0) == 2 and not lab.seen.down)
     set_storage(lab, "rebuilding")
     full = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
     set_node_condition(lab, full, "DiskPressure", "True")

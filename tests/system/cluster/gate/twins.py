@@ -3,6 +3,7 @@
 import json
 import re
 import time
+from difflib import unified_diff
 from threading import Event
 
 from tests.support.simulator.kubeadm import SimulatedKubeadm
@@ -68,12 +69,12 @@ class Twins:
         self.simulated.advance(120)
         expected = _view(*self.simulated.read())
         assert [*expected["machines"]] == [f"cp-{number}" for number in numbers]
-        deadline = time.monotonic() + 150
+        deadline = time.monotonic() + 90
         while self._real() != expected and time.monotonic() < deadline:
             Event().wait(1)
-        assert self._real() == expected
+        _assert_same(self._real(), expected)
         self.lab.assert_held(RATE_LIMIT + 1)
-        assert self._real() == expected
+        _assert_same(self._real(), expected)
 
     def real_counts(self) -> list[tuple[int, int, int]]:
         """Return the real (deleting, notReady, machines) counts so far, as `recording` has the simulated ones."""
@@ -94,6 +95,11 @@ class Twins:
         for number, name in enumerate(self._names, 1):
             text = text.replace(name, f"cp-{number}")
         return _view(*json.loads(text.replace("DevMachine", "MetalMachine")))
+
+
+def _assert_same(real: Object, simulated: Object) -> None:
+    texts = (json.dumps(each, indent=1, sort_keys=True).splitlines() for each in (real, simulated))
+    assert real == simulated, "\n".join(unified_diff(*texts, "real", "simulated", lineterm=""))
 
 
 def _view(control_plane: Object, machines: list[Object]) -> Object:
