@@ -160,7 +160,7 @@ def test_after_machine_hooks_may_run_once_the_new_machines_node_is_ready(success
     assert (has_work(poll), has_repairs(poll)) == (due, due)
 
 
-@pytest.mark.parametrize(("revoked", "allowed"), [(10, ()), (60, ("cp-1",))])
+@pytest.mark.parametrize(("revoked", "allowed"), [(10, ()), (80, ("cp-1",))])
 def test_usable_permit_for_a_successor_holds_the_next_machine_at_the_poll_that_closes_its_record(revoked, allowed):
     earlier = {"records": [record("w", "w-1")], "permits": [permit("w-old", 2, revoked=revoked)]}
     poll = make_poll(cp=OLD, w=OLD, canary=SOAK, **earlier)

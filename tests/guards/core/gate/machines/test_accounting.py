@@ -120,7 +120,8 @@ GOING = {
     "written-in-both-sets": ({"w": "old old new new", "w_pool": sets(1, 1)}, ["w-1", "w-3"]),
     "unfilled": ({"w": "old old", "w_pool": sets(3, 0)}, []),
     "departed": (SHRUNK, []),
-    "reverted": ({"permits": [permit("w-new", 2)]}, []),
+    "reverted, but the write may have been admitted": ({"permits": [permit("w-new", 2)]}, ["w-1"]),
+    "reverted after an override": ({"overrides": [override("MachineSet", "w-new", generation=1, floor=2)]}, []),
 }
 
 
