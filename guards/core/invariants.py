@@ -109,10 +109,13 @@ def _replacements(
             count += 1
     # Between a permitted write and the deletion that follows it, only the record shows that the machine goes.
     announced = {record.name for record in records if record.departed_at is None}
+    successors = {record.successor for record in records}
     for each in snapshot.pools:
         if own_is_guarded or each is pool or _is_guarded(parameters, pool_key(each.scope, each.name)):
             recorded = sum(_is_up(machine) and machine.name in announced for machine in snapshot.machines_in(each))
-            going = max(_taken(snapshot, each, usable), recorded)
+            # An earlier permit that takes a successor continues that successor's replacement, which is counted above.
+            opening = [p for p in usable if each is pool or successors.isdisjoint(_first_to_go(snapshot, each, p))]
+            going = max(_taken(snapshot, each, opening), recorded)
             # Where nothing guards the data, a scale-down may take several machines in one write.
             count += min(going, 1) if each is pool and not own_is_guarded else going
     if count > parameters.max_concurrent_unavailable:
