@@ -7,17 +7,16 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.core.wording import few, plural
-from guards.kube.access import CLUSTER
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import MARKS, Fate, fate
 from workflows.verify.edits.effect import Effect
 from workflows.verify.findings import Finding, finding, warning
-from workflows.verify.objects import HOSTS, Object, grouped, same_namespace
-from workflows.verify.rules import topology
+from workflows.verify.objects import Object, grouped
+from workflows.verify.rules.capacity import around, demands
 from workflows.verify.rules.changes import both, diff
-from workflows.verify.rules.losses import is_same_cluster, released
+from workflows.verify.rules.losses import released
 from workflows.verify.rules.pruned import UNKNOWN
-from workflows.verify.rules.references import TEMPLATE, references_of, referred, templates_of
+from workflows.verify.rules.references import TEMPLATE, referred
 from workflows.verify.rules.teardown import RULE
 from workflows.verify.tree import Applied, Tree
 
@@ -41,6 +40,7 @@ class Loss:
 def hosts(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for loss in losses(tree, before):
         yield reported(loss, since)
+    yield from _relabelled(tree, before, since)
 
 
 def reported(loss: Loss, since: str) -> Finding:
@@ -90,40 +90,39 @@ def _use(before: Tree, taken: list[Applied]) -> str:
     """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine."""
     if not taken:
         return ""
-    applier, first = taken[0]
-    is_anywhere = first.kind == "Server"  # it is cluster-scoped
-    near = [
-        (by, item)
-        for by, item in before.applied
-        if by.reached and is_same_cluster(applier, by)
-        if is_anywhere or same_namespace(by.key(item)[2], applier.key(first)[2])
-    ]
-    pools = [each for at in near for each in _pools(before, at, HOSTS[first.group, first.kind])]
-    pinned = {template.root.text(*TEMPLATE, "serverRef", "name") for count, template in pools if count and template}
+    pools, there = around(before, taken[0])
+    pinned = {each.template.root.text(*TEMPLATE, "serverRef", "name") for each in pools if each.template}
     for _, host in taken:
         if host.name in pinned or any(
             host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _OF_A_USER
         ):
             return f"{host.name} is in use"
-    machines, there = sum(count for count, _ in pools), sum(item.key[:2] == first.key[:2] for _, item in near)
-    if machines and there - len(taken) < machines:
-        return f"That leaves {plural(there - len(taken), 'host')} for {plural(machines, 'machine')}"
+    for demand in demands(pools, there):
+        others = demand.hosts - {host.name for _, host in taken}
+        if others != demand.hosts and len(others) < demand.machines:
+            return f"The other existing hosts can hold {len(others)} of {demand}"
     return ""
 
 
-def _pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[tuple[int, Object | None]]:
-    """Yield the size and the machine template of each pool that the object defines on hosts for `machine_kind`."""
-    applier, item = applied
-    if item.is_a(CLUSTER) and (of_class := topology.class_of(tree, applier, item)):
-        sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY, "controlPlane", "replicas"))]
-        sizes += [((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.pools_of(item)]
-        templates = templates_of(of_class)
-        references = [(templates[role], size) for role, size in sizes if role in templates]
-    else:
-        references = [(each, item.root.text("spec", "replicas")) for each in references_of(item)]
-    for reference, size in references if item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind else ():
-        if reference.kind.removesuffix("Template") == machine_kind:
-            yield int(size[:9]) if size.isdecimal() else 1, topology.there(tree, applier, reference)
+def _relabelled(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield a warning for each host whose new labels leave a pool too few. A machine keeps the host that it has."""
+    for now, (_, old) in both(tree, before):
+        host = now[1]
+        if not host.is_host or _labels(host) == _labels(old):
+            continue
+        for demand in demands(*around(tree, now)):
+            is_left = host.name not in demand.hosts and any(each.selects(old) for each in demand.pools)
+            if is_left and len(demand.hosts) < demand.machines:
+                text = (
+                    f"its new labels leave {plural(len(demand.hosts), 'host')} for {demand}. No machine is removed, "
+                    "but a successor may find no host. Keep the labels, or give them to another host"
+                )
+                yield warning(RULE, host, host.place("metadata", "labels"), text, next=diff(since, host.place()))
+                break
+
+
+def _labels(host: Object) -> dict[str, str]:
+    return {key: node.text() for key, node in host.root.entries("metadata", "labels").items()}
 
 
 def node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:

@@ -1,0 +1,89 @@
+"""Count the hosts on which the machines of each pool can run."""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from guards.core.wording import few, plural
+from guards.kube.access import CLUSTER
+from workflows.verify.objects import HOSTS, Object, same_namespace
+from workflows.verify.rules import topology
+from workflows.verify.rules.losses import is_same_cluster
+from workflows.verify.rules.references import TEMPLATE, references_of, templates_of
+from workflows.verify.tree import Applied, Tree
+
+
+class Pool(NamedTuple):
+    name: str
+    size: int
+    template: Object | None
+
+    def selects(self, host: Object) -> bool:
+        """Return whether the template's `hostSelector` admits the host. What is not known admits it."""
+        selector = self.template.root.at(*TEMPLATE, "hostSelector") if self.template else None
+        if selector is None:
+            return True
+        wanted = [(key, "in", [node]) for key, node in selector.entries("matchLabels").items()]
+        for each in selector.items("matchExpressions"):
+            wanted.append((each.text("key"), each.text("operator").lower(), list(each.items("values"))))
+        labels = host.root.entries("metadata", "labels")
+        for key, operator, values in wanted:
+            has = key in labels
+            is_among = has and labels[key].text() in [each.text() for each in values]
+            results = dict.fromkeys(("in", "=", "=="), is_among) | dict.fromkeys(("notin", "!="), not is_among)
+            if not (results | {"exists": has, "!": not has}).get(operator, True):
+                return False
+        return True
+
+
+class Demand(NamedTuple):
+    """Some pools, and the only hosts on which their machines can run."""
+
+    pools: list[Pool]
+    hosts: set[str]
+
+    @property
+    def machines(self) -> int:
+        return sum(each.size for each in self.pools)
+
+    def __str__(self) -> str:
+        return f"the {plural(self.machines, 'machine')} of {few(dict.fromkeys(each.name for each in self.pools))}"
+
+
+def around(tree: Tree, applied: Applied) -> tuple[list[Pool], list[Object]]:
+    """Return the pools that can claim hosts of this one's kind and namespace, and those hosts."""
+    applier, host = applied
+    is_anywhere = host.kind == "Server"  # it is cluster-scoped
+    near = [
+        (by, item)
+        for by, item in tree.applied
+        if by.reached and is_same_cluster(applier, by)
+        if is_anywhere or same_namespace(by.key(item)[2], applier.key(host)[2])
+    ]
+    pools = [each for at in near for each in _pools(tree, at, HOSTS[host.group, host.kind]) if each.size]
+    return pools, [item for _, item in near if item.key[:2] == host.key[:2]]
+
+
+def demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
+    """Yield the demand on the hosts that each pool selects, and then on all hosts."""
+    selected = [{host.name for host in hosts if pool.selects(host)} for pool in pools]
+    for names in selected:
+        # A pool that selects no host of the tree may have hosts that are labelled elsewhere.
+        yield Demand(
+            [pool for pool, own in zip(pools, selected, strict=True) if own <= names and (own or not names)], names
+        )
+    yield Demand(list(pools), {host.name for host in hosts})
+
+
+def _pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Pool]:
+    """Yield each pool that the object defines on hosts for `machine_kind`."""
+    applier, item = applied
+    if item.is_a(CLUSTER) and (of_class := topology.class_of(tree, applier, item)):
+        sizes = [(("", "machineInfrastructure"), item.root.text(*topology.TOPOLOGY, "controlPlane", "replicas"))]
+        sizes += [((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.pools_of(item)]
+        templates = templates_of(of_class)
+        references = [(templates[role], size) for role, size in sizes if role in templates]
+    else:
+        references = [(each, item.root.text("spec", "replicas")) for each in references_of(item)]
+    for reference, size in references if item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind else ():
+        if reference.kind.removesuffix("Template") == machine_kind:
+            yield Pool(item.name, int(size[:9]) if size.isdecimal() else 1, topology.there(tree, applier, reference))
