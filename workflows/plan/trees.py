@@ -41,7 +41,12 @@ def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tup
 
         names, path_of = before.differing(tip), partial(_path, repository, folder)
         aliases = {path_of(alias): path_of(name) for alias, name in _aliases(before.links(), names)}
-        yield Range(next(trees), next(trees), {path_of(name): name for name in sorted(names)}, aliases, is_unrelated)
+
+        def earlier_files() -> dict[str, str]:
+            return {path_of(name): name for name in before.names()}
+
+        changed = {path_of(name): name for name in sorted(names)}
+        yield Range(next(trees), next(trees), changed, aliases, is_unrelated, earlier_files)
     finally:
         repository.close()
 

@@ -74,6 +74,10 @@ class Commit:
         paths = (f"{each.top}/{name}" for each in repositories for name in each.untracked())
         return set(map(self.repository.inside, paths))
 
+    def names(self) -> list[str]:
+        """Return the name of every file."""
+        return list(self._files)
+
     def links(self) -> dict[str, str]:
         """Return the target of each symlink, by name."""
         return {name: self._behind(name) for name in self._opaque if name in self._files}

@@ -9,7 +9,7 @@ Reading order:
 - `differences`: the objects that differ.
 - `kinds`, `machines` and `topology`: which differences are understood.
 - `consumers`: what depends on a ConfigMap, a Secret or a Flux source.
-- `loose` and `config_file`: the files that no applier reads.
+- `loose`, `programs` and `config_file`: the files that no applier reads.
 
 What has not changed is a constant, and is not examined.
 """

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from functools import cache, partial
 
 from guards.core.wording import few
 from workflows.plan.accounting import appliers, topology
@@ -12,6 +13,7 @@ from workflows.plan.accounting.kinds import Role, names_machines, role_of
 from workflows.plan.accounting.loose import loose
 from workflows.plan.accounting.machines import Machines, of_controllers
 from workflows.plan.accounting.model import Account, Blind, Difference, Doubt, Range, Status, doubt_about
+from workflows.plan.accounting.programs import deploying
 from workflows.plan.accounting.readers import Reader, readers
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.findings import Finding
@@ -67,12 +69,13 @@ class Accounting:
                 yield found
         yield from differences(commits, every, whole)
         yield from config_files(commits)
+        programs = cache(partial(deploying, commits))
         for path in commits.changed:
             problems = commits.after.sources.problems.get(path) or commits.before.sources.problems.get(path)
             if problems and path in self._read:
                 yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
             elif path not in self._read:
-                yield from loose(commits, path)
+                yield from loose(commits, path, programs)
 
     def _take(self, entries: Iterable[Entry]) -> None:
         for first in entries:
@@ -100,7 +103,10 @@ class Accounting:
             yield doubt_about(difference, f"{difference.verb}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
             if role is not Role.SOURCE and item.name != SETTINGS and any(map(names_machines, difference.versions)):
-                yield doubt_about(difference, f"{difference.verb}, and names Cluster API or a host")
+                yield doubt_about(difference, f"{difference.verb}, and names Cluster API, a provider or a host")
+            elif role is not Role.SOURCE:
+                for consumers, applied in zip(self._consumers, (difference.now, difference.was), strict=True):
+                    yield from consumers.of_workloads(difference, applied) if applied else ()
             is_removed = difference.now is None or bool(difference.blind and difference.blind.may_delete)
             if role is not Role.APPLICATION or (item.kind == "Namespace" and is_removed):
                 for consumers, applied in zip(self._consumers, (difference.now, difference.was), strict=True):

@@ -8,7 +8,7 @@ from functools import cached_property
 from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
 from workflows.plan.accounting.builds import variable_uses
 from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
-from workflows.plan.accounting.kinds import Role, role_of
+from workflows.plan.accounting.kinds import Role, names_machines, role_of
 from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about
 from workflows.plan.accounting.readers import owner_of
 from workflows.verify.appliers.argo_cds import SETTINGS
@@ -46,6 +46,25 @@ class Consumers:
             yield from self._of_source(difference, item)
         else:
             yield from self._of_data(difference, applied)
+
+    def of_workloads(self, difference: Difference, applied: Applied) -> Iterator[Doubt]:
+        """Yield a doubt if the object is, or configures, a workload of which another part names machines.
+
+        A Job may have its script in one ConfigMap, and its parameters in its own manifest or in another.
+        """
+        item = applied[1]
+        if role_of(item) is Role.DATA:
+            users = (each for name in sorted(_names(item)) for each in self._workloads.get(name, ()))
+            workloads = [each for each in users if _are_neighbours(applied, each)]
+        else:
+            workloads = [applied] if _is_workload(item) else []
+        for workload in workloads:
+            data = (each for name in sorted(_strings(workload[1])) for each in self._data.get(name, ()))
+            for _, part in (workload, *(each for each in data if _are_neighbours(workload, each))):
+                if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
+                    text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
+                    yield doubt_about(difference, text.replace(HASHED, ""))
+                    return
 
     def _of_namespace(self, difference: Difference) -> Found:
         """The rule `teardown` judges the Clusters and pools of a Namespace that is removed."""
@@ -131,6 +150,16 @@ class Consumers:
         return grouped((name, each) for each in self._others for name in _strings(each[1]))
 
     @cached_property
+    def _workloads(self) -> dict[str, list[Applied]]:
+        workloads = (each for each in self._tree.applied if _is_workload(each[1]))
+        return grouped((name, each) for each in workloads for name in _strings(each[1]))
+
+    @cached_property
+    def _data(self) -> dict[str, list[Applied]]:
+        data = (each for each in self._tree.applied if role_of(each[1]) is Role.DATA)
+        return grouped((name, each) for each in data for name in _names(each[1]))
+
+    @cached_property
     def _appliers(self) -> dict[str, list[Applier]]:
         return grouped((name, each) for each in self._tree.appliers if each.by for name in _strings(each.by))
 
@@ -150,6 +179,14 @@ class Consumers:
         tree = self._tree
         is_remote = any(build.remote for applier in tree.appliers for build in applier.builds)
         return is_remote or any(not each.is_chart for each in tree.elsewhere) or brings_appliers(tree)
+
+
+def _is_workload(item: Object) -> bool:
+    return (item.group in ("apps", "batch") or item.kind == "Pod") and role_of(item) is Role.APPLICATION
+
+
+def _are_neighbours(one: Applied, other: Applied) -> bool:
+    return same_namespace(one[0].key(one[1])[2], other[0].key(other[1])[2])
 
 
 def _strings(item: Object) -> set[str]:

@@ -32,6 +32,8 @@ NAMES_MACHINES = re.compile(
     ),
     re.IGNORECASE,
 )
+_OF_PROVIDERS = re.compile(r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system")
+"""The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
 _DATA = {
     *(("", "ConfigMap"), ("", "Secret"), ("bitnami.com", "SealedSecret")),
     *(("external-secrets.io", kind) for kind in ("ExternalSecret", "SecretStore", "ClusterSecretStore")),
@@ -86,4 +88,6 @@ def is_in(name: str, domains: tuple[str, ...]) -> bool:
 
 def names_machines(item: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
-    return item.group not in _PASSIVE and bool(NAMES_MACHINES.search(json.dumps(item.root.plain())))
+    if item.group in _PASSIVE:
+        return False
+    return bool(_OF_PROVIDERS.fullmatch(item.namespace) or NAMES_MACHINES.search(json.dumps(item.root.plain())))

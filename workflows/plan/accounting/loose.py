@@ -1,13 +1,12 @@
 """Account for a changed file that no applier reads. A program outside this tree still may."""
 
 import os
-import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
 from workflows.plan.accounting.differences import as_written
-from workflows.plan.accounting.kinds import NAMES_MACHINES
 from workflows.plan.accounting.model import Account, Difference, Doubt, Range, Status
+from workflows.plan.accounting.programs import is_program
 from workflows.plan.accounting.readers import has_only_objects
 from workflows.verify import settings
 from workflows.verify.appliers.model import Applier, Engine
@@ -25,12 +24,12 @@ _HOUSEKEEPING = (
     *(".yamllint*", ".markdownlint*", ".prettier*", ".shellcheckrc", ".gitleaks*"),
 )
 _HOUSEKEEPING_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issue_template")
-_PROGRAMS = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
-_PROGRAM_FOLDERS = (".github", ".forgejo", ".gitea", ".taskfiles")
-_DEPLOYS = re.compile(r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible)\b")
 
 
-def loose(commits: Range, path: str) -> Iterator[Account | Difference | Doubt]:
+def loose(
+    commits: Range, path: str, deploying: Callable[[], Mapping[str, str]]
+) -> Iterator[Account | Difference | Doubt]:
+    """`deploying` returns the programs that take part in a deployment."""
     trees = commits.after, commits.before
     name, *folders = reversed(commits.changed[path].lower().split("/"))
 
@@ -56,10 +55,12 @@ def loose(commits: Range, path: str) -> Iterator[Account | Difference | Doubt]:
         now, was = ([(nobody, item) for item in tree.sources.objects(path)] for tree in trees)
         yield Account(path, Status.UNRELATED, "its objects are the same")
         yield from as_written(commits, now, was)
-    elif not (_matches(name, _PROGRAMS) or any(each in _PROGRAM_FOLDERS for each in folders)):
+    elif not is_program(commits.changed[path]):
         yield unread("has changed, and nothing in this tree shows what reads it")
-    elif any(pattern.search(text or "") for pattern in (_DEPLOYS, NAMES_MACHINES) for text in texts):
+    elif (tool := deploying().get(path)) == path:
         yield unread("has changed, and is a program that may apply manifests")
+    elif tool:
+        yield unread(f"has changed, and may pass values to {tool}, which may apply manifests")
     else:
         yield Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
 

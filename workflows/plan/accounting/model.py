@@ -28,6 +28,8 @@ class Range:
     """The changed file behind each path that leads to one through a symlink."""
     is_listed: Callable[[str], bool] = lambda path: False
     """Whether the user has named a path as one that never concerns machines."""
+    earlier_files: Callable[[], Mapping[str, str]] = dict
+    """Returns the same as `changed`, for every file of the earlier commit."""
 
     def among(self, paths: Iterable[str]) -> Paths:
         """Return the changed files that are, or are behind, these paths."""

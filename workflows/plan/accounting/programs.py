@@ -1,0 +1,68 @@
+"""Find the scripts and CI workflows that take part in a deployment, even if only another one names the tool."""
+
+import os
+import re
+from fnmatch import fnmatchcase
+
+from workflows.plan.accounting.kinds import NAMES_MACHINES
+from workflows.plan.accounting.model import Range
+from workflows.verify.objects import grouped
+
+_PROGRAMS = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
+_PROGRAM_FOLDERS = (".github", ".forgejo", ".gitea", ".taskfiles")
+_SCRIPT_SUFFIXES = ("", ".py", ".rb", ".pl", ".js", ".mjs", ".ts", ".ps1", ".zsh", ".mk")
+"""The suffixes of the other files that a program may run."""
+_RUNNERS = {"makefile": "make", "justfile": "just", "taskfile.yml": "task", "taskfile.yaml": "task"}
+"""The command that runs a file without naming it."""
+_DEPLOYS = re.compile(r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible)\b")
+_WORD = re.compile(r"/?[\w.-]+")
+
+
+def is_program(name: str) -> bool:
+    """`name` is the file's name in the repository."""
+    *folders, last = name.lower().split("/")
+    return any(fnmatchcase(last, each) for each in _PROGRAMS) or any(each in _PROGRAM_FOLDERS for each in folders)
+
+
+def deploying(commits: Range) -> dict[str, str]:
+    """Return each program that takes part in a deployment, with the one that names the tool.
+
+    A program passes values to those that it runs, and takes values from those that it includes.
+    """
+    names = {**commits.earlier_files(), **commits.changed}
+    by_word = grouped((word, path) for path, name in names.items() if (word := _word_for(name)))
+    found: dict[str, str] = {}
+    calls: dict[str, list[str]] = {}
+    ahead = [path for path, name in names.items() if is_program(name)]
+    for path in ahead:
+        if path in calls:
+            continue
+        text = "\n".join(tree.sources.text(path) or "" for tree in (commits.after, commits.before))
+        if _DEPLOYS.search(text) or NAMES_MACHINES.search(text):
+            found[path] = path
+        words = set(_WORD.findall(text.lower()))
+        words |= {word.removeprefix("/") for word in words}
+        calls[path] = [each for word in sorted(words) for each in by_word.get(word, ())]
+        ahead += calls[path]
+    _spread(found, grouped((called, path) for path, several in calls.items() for called in several))
+    _spread(found, calls)
+    return found
+
+
+def _word_for(name: str) -> str:
+    """Return the word by which a program runs or includes this file. Empty if it is no script."""
+    folder, last = os.path.split(name.lower())
+    if last in ("action.yml", "action.yaml"):
+        return f"/{os.path.basename(folder)}"
+    if not is_program(name) and os.path.splitext(last)[1] not in _SCRIPT_SUFFIXES:
+        return ""
+    return _RUNNERS.get(last) or (last if "." in last else f"/{last}")
+
+
+def _spread(found: dict[str, str], links: dict[str, list[str]]) -> None:
+    ahead = list(found)
+    for path in ahead:
+        for other in links.get(path, ()):
+            if other not in found:
+                found[other] = found[path]
+                ahead.append(other)
