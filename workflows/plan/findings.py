@@ -33,7 +33,7 @@ def findings(accounting: Accounting, since: str, rolled: Rolled, missing: list[M
             every.append((found, concerns))
     explained = {each.place for each, concerns in of_the_tree if concerns and each.rule != "unread"}
     doubts = (each for each in accounting.doubts if each.at not in explained)
-    kept = [each for each, concerns in every if concerns] + accounting.findings + list(warnings(doubts, since))
+    kept = [*warnings(doubts, since), *accounting.findings, *(each for each, concerns in every if concerns)]
     return kept, len({each for each, _ in every} - set(kept))
 
 

@@ -102,6 +102,8 @@ def sorted_out(accounting: Accounting, after: Tree, before: Tree, rolling: Colle
     sources = relevant(after, before, unlisted)
     concerned = {each.label for each in rolling} | {each.applier.label for each in changes}
     earlier = {what_it_says(each) for each in broken(before)}
+    # What was not read before either is a constant, under any applier's name. The accounting reports its changes.
+    constant = {text for rule, _, text in earlier if rule == "unread"}
     kept, needed = set[Finding](), set[Finding]()
     for applier in (each for each in after.subjects if each.label in sources.labels):
         own = [*applier.problems]
@@ -109,7 +111,7 @@ def sorted_out(accounting: Accounting, after: Tree, before: Tree, rolling: Colle
             own += [each for path in applier.files for each in after.sources.problems.get(path, [])]
         errors = [each for each in own if each.level is Level.ERROR]
         if applier.label in sources.direct and applier.label in concerned:
-            kept.update(own)
+            kept.update(each for each in own if each.level is Level.ERROR or what_it_says(each)[2] not in constant)
         kept.update(each for each in errors if applier.label in accounting.touched or what_it_says(each) not in earlier)
         if (rolling or unlisted) and not any(map(has_machines, applier.objects)):  # else it is that of another cluster
             needed.update(errors)

@@ -36,8 +36,8 @@ def differences(commits: Range, readers: list[Reader], whole: dict[Reader, Blind
     for pair in both(commits.after, commits.before):
         paired.update(map(_ids, pair))
         blind = blind_of(*pair) if spots or whole else None
-        if not blind and (text := _handed_over(pair, heirs)):
-            blind = Blind(str(pair.now[1]), pair.now[1].place(), text, files(*pair), may_delete=True)
+        if not blind and owner_of(pair.now[0]) != owner_of(pair.was[0]):
+            blind = _handed_over(pair, heirs, files(*pair))
         if blind or not is_same(pair.now[1].root, pair.was[1].root):
             yield Difference(pair.now, pair.was, files(*pair) | (blind.files if blind else set()), blind)
     for each in (one for one in commits.after.applied if _ids(one) not in paired):
@@ -52,19 +52,25 @@ def _ids(applied: Applied) -> Ids:
     return id(applied[0]), id(applied[1])
 
 
-def _handed_over(pair: Pair, heirs: dict[tuple[str, str], Applier]) -> str:
+def _handed_over(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
     """Describe the move of an object to another applier, if that may delete it or apply it for the first time."""
-    (applier, _), (had, old) = pair
-    if owner_of(applier) == owner_of(had):
-        return ""
+    (applier, item), (had, old) = pair
     heir = heirs.get(owner_of(had))
     if had.by:
-        is_kept = fate(old, had.by, heir.by if heir else None) is Fate.KEPT
-        return "" if is_kept else f"leaves {had.label}, which may delete it"
+        if fate(old, had.by, heir.by if heir else None) is Fate.KEPT:
+            return None
+        if heir:
+            text = "no longer applies some objects, and may delete them"
+        else:
+            text = "is removed or renamed, and may delete everything that it applied"
+        return Blind(had.label, had.by.place(), text, files, may_delete=True)
     if applier.by:
-        return f"{applier.label} begins to apply it, and what is in the cluster is unknown"
-    # Without a known applier, a renamed folder is only a move. A kustomization that stays has dropped the object.
-    return f"leaves the {had.label}, and may be pruned" if heir and had.label.startswith("kustomization ") else ""
+        text = f"{applier.label} begins to apply it, and what is in the cluster is unknown"
+    elif heir and had.label.startswith("kustomization "):  # it stays, so it has dropped the object
+        text = f"leaves the {had.label}, and may be pruned"
+    else:  # without a known applier, a renamed folder is only a move
+        return None
+    return Blind(str(item), item.place(), text, files, may_delete=True)
 
 
 def _decrypted(commits: Range, reader: Reader) -> Iterator[Difference]:
