@@ -12,7 +12,7 @@ from workflows.live.insight import Insight, Level
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Removal
 from workflows.plan.machines import MACHINE, is_control_plane_machine
-from workflows.verify.appliers.pruning import Fate
+from workflows.verify.appliers.pruning import Fate, fate
 from workflows.verify.objects import AUTOSCALER, Object, grouped
 from workflows.verify.rules import pruned, teardown, topology
 from workflows.verify.rules.changes import both
@@ -86,6 +86,13 @@ def _dropped(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterato
         place, kept = place_of(before, (applier, item)), not pruned.deletes(applier, item, by)
         if kept:
             why = f"{item} is no longer applied, and {by or 'its applier'} does not prune it"
+            if (
+                fate(item, applier.by, by) is not Fate.KEPT
+                and by
+                and by.kind == "Application"
+                and not item.is_a(CLUSTER)
+            ):
+                why += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
             why += ": its machines stay until it is deleted"
         elif by is None:
             why = pruned.without_applier(applier, item)

@@ -41,6 +41,7 @@ _FOLLOWED = (
 """The fields whose effect shows in the rendered objects."""
 _OF_THE_CONTENT = (*_of_spec("sourceRef chartRef chart sourceHydrator"), *_of_sources("repoURL targetRevision ref"))
 """The fields that select other files than those of the range."""
+NEEDS_HELM = "the chart is rendered only with --helm"
 _DEPENDENCIES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 
 
@@ -58,7 +59,7 @@ def unrendered(tree: Tree, applier: Applier) -> str:
 
 def _of_chart(tree: Tree, applier: Applier, build: Build) -> str:
     if not tree.charts.renders:
-        return "the chart is rendered only with --helm"
+        return NEEDS_HELM
     if build.partial:
         return "helm cannot render the chart"
     if applier.by is None:
