@@ -94,7 +94,25 @@ def generated(kind: str) -> Manifests:
     return TREE | {f"apps/{name}.yaml": text for name, text in texts.items()}
 
 
+DEPLOY = {
+    "scripts/deploy.sh": ". scripts/versions.sh\nenvsubst < a | kubectl apply -f -\n",
+    "scripts/versions.sh": "V=1\n",
+}
+CI = ".github/workflows/a.yaml"
+JOB = item(
+    "batch/v1",
+    "Job",
+    "a",
+    "spec: {env: [{value: node1}], volumes: [{configMap: {name: script}}, {configMap: {name: values}}]}",
+)
+SCRIPT = item("v1", "ConfigMap", "script", "data: {run: kubectl patch baremetalhosts $HOSTS}")
 UNREAD = {
+    "workflow that runs a script": edit(TREE | APP | DEPLOY | {CI: "env: {V: 1}\nrun: ./scripts/deploy.sh\n"}, CI, "1", "2"),
+    "workflow that runs make": edit(TREE | APP | DEPLOY | {CI: "run: make V=1\n", "Makefile": "a:\n\tscripts/deploy.sh\n"}, CI, "1", "2"),
+    "included script": edit(TREE | APP | DEPLOY, "scripts/versions.sh", "1", "2"),
+    "Job with a mounted script": app(JOB, "node1", "node2", b=SCRIPT),
+    "map beside a mounted script": app(MAP, "a: 1", "a: 2", b=SCRIPT, c=JOB),
+    "map of a provider": app(MAP.replace("flux-system", "baremetal-operator-system"), "a: 1", "a: 2"),
     "generated values": edit(generated("ConfigMap"), "apps/values.yaml", "1", "2"),
     "generated secret values": edit(generated("Secret"), "apps/values.yaml", "1", "2"),
     "configuration of kustomize": edit(generated("Secret"), "apps/names.yaml", "valuesFrom", "other"),
@@ -154,6 +172,8 @@ UNREAD = {
 }  # fmt: skip
 LISTED = {SETTINGS: "unrelated: [apps]"}
 CLEAR = {
+    "script beside a deployment": (*edit(TREE | APP | DEPLOY | {"lint.sh": "yamllint a\n"}, "lint.sh", " a", " b"), "unrelated"),
+    "Deployment beside a script": (*app(DEPLOYMENT, "web:1", "web:2", b=SCRIPT, c=JOB), "unrelated"),
     "documentation": (*added("docs/a.md", CLUSTER), "unrelated"),
     "CI": (*added(".github/workflows/lint.yaml", "on: push\njobs: {a: {steps: [{run: yamllint .}]}}\n"), "unrelated"),
     "output of plan": (*added("plan.json", ""), "unrelated"),
@@ -193,6 +213,23 @@ def test_change_that_cannot_reach_a_machine_gets_the_all_clear(case: str, tmp_pa
     before, after, status = CLEAR[case]
     found = of_files(compare(tmp_path, before, after))
     assert (found.exit, found.unread, found.clusters, statuses(found)) == (0, (), (), dict.fromkeys(after, status))
+
+
+def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -> None:
+    tree = ENCRYPTED | {"by.yaml": FROM_SECRET.replace(", postBuild", f"{PRUNE}, postBuild")}
+    (insight,) = of_files(compare(tmp_path, *edit(tree, "by.yaml", "name: lab", "name: machines"))).insights
+    assert "may delete everything that it applied; this may affect Cluster" in insight.what
+
+
+def test_unchanged_secret_is_no_warning_of_a_rollout(tmp_path: Path) -> None:
+    found = compare(tmp_path, ENCRYPTED, newer("workers", text=ENCRYPTED["lab/all.yaml"]))
+    assert found.rolled
+    assert [each for each in found.objections if each.rule == "unread"] == []
+
+
+def test_chart_of_the_repository_is_to_be_rendered_rather_than_listed(tmp_path: Path) -> None:
+    notes = " ".join(compare(tmp_path, CHART, {"chart/values.yaml": "a: 1\n"}).notes)
+    assert ("--helm" in notes, "`unrelated`" in notes) == (True, False)
 
 
 def test_listed_path_hides_no_machine_that_is_seen_to_be_replaced(tmp_path: Path) -> None:

@@ -89,6 +89,30 @@ def test_powering_off_a_host_counts_like_removing_it(had: int, spec: dict, code:
     assert (found.exit, found.hosts) == (code, (f"BareMetalHost default/host-{had - 1}",))
 
 
+def selected(*roles: str) -> list:
+    """Return a cluster whose six machines need hosts with the role `lab`, and a host for each role."""
+    selector = ("spec", "template", "spec", "hostSelector"), {"matchLabels": {"role": "lab"}}
+    cluster = [put(each, *selector) if "Metal3" in each["kind"] else each for each in hosts(0)]
+    return cluster + [put(parts.host(n), ("metadata", "labels"), {"role": role}) for n, role in enumerate(roles)]
+
+
+@pytest.mark.parametrize(("first", "last", "code"), [("spare", "lab", 3), ("lab", "spare", 0)])
+def test_only_the_hosts_that_a_pool_selects_count(first: str, last: str, code: int, tmp_path: Path) -> None:
+    before = selected(first, *["lab"] * 5, last)
+    found = metal(tmp_path, before, before[:-1])
+    assert (found.exit, "can hold 5 of the 6 machines" in found.insights[0].what) == (code, bool(code))
+
+
+@pytest.mark.parametrize(("others", "expected"), [(5, ["warning"]), (6, [])])
+def test_new_label_that_leaves_too_few_hosts_is_a_warning(others: int, expected: list, tmp_path: Path) -> None:
+    found = metal(tmp_path, selected("lab", *["lab"] * others), selected("spare", *["lab"] * others))
+    assert (found.exit, levels(found, "teardown")) == (0, expected)
+
+
+def test_pool_that_argo_cd_leaves_in_spite_of_pruning_has_the_reason(tmp_path: Path) -> None:
+    assert "has an owner" in of_files(commit(tmp_path, RENAMED, by=ARGO)).clusters[0].removals[0].why
+
+
 def test_servers_of_sidero_are_counted_in_any_namespace(tmp_path: Path) -> None:
     servers = [
         f"---\napiVersion: metal.sidero.dev/v1alpha2\nkind: Server\nmetadata: {{name: s{n}}}\n" for n in range(10)
