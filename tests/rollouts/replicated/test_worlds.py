@@ -124,6 +124,7 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(304, id="a starting worker needs no repair when the budget is exceeded"),
         pytest.param(300, id="an upgrade cycle names the failed worker"),
         pytest.param(491, id="the second check counts a successor's revoked permit only once"),
+        pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
     ],
 )
 def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int) -> None:

@@ -117,7 +117,8 @@ def _overrides(action: Action, history: History, replacements: list[Replacement]
         yield Finding(action.at, "needless-override", f"`{action.command}`", excuse)
     if action.closed or action.dropped_hooks:
         last = {call.machine: call.ok for call in history.hook_calls if call.ended <= action.at}
-        failed = any(last.get(machine) is False for machine in action.dropped_hooks)
+        # A hook that has not run for this machine yet is the same one that has failed for another.
+        failed = any(last.get(machine, all(last.values())) is False for machine in action.dropped_hooks)
         unchecked = "" if state.check_passes or action.dropped_hooks else "a failing check keeps a replacement open"
         excuse = "a hook cannot succeed" if failed else unchecked
         closed = {name for record in action.closed for name in record}

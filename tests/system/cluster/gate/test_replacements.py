@@ -2,12 +2,14 @@
 removed while a check fails.
 """
 
+import json
 import time
 from types import SimpleNamespace
 
 import pytest
 
 from guards.core.gate import commands
+from guards.shared.naming import permit_name
 from tests.system.cluster.gate.faults import no_free_host
 from tests.system.cluster.gate.kubeadm import set_node_condition
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
@@ -30,12 +32,12 @@ def needs_attention(lab: Lab) -> bool:
 def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new_lab: NewLab) -> None:
     """A storage rebuild can fill a disk.
 
-    The test uses kubeadm because the fake Talos provider would reset the Node's conditions. The workers come last:
-    a newer control-plane machine would count as an unconfirmed successor, and the worker would then need its name.
+    The test uses kubeadm because the fake Talos provider would reset the Node's conditions.
     """
-    lab = new_lab({CP: 3, WEB: 0}, layout=KUBEADM, settings=CHECKED)
-    lab.change(WEB, {"replicas": 2})
-    wait_for_lab("the workers", lambda: lab.available(WEB, 0) == 2 and not lab.seen.down)
+    lab = new_lab({CP: 3, WEB: 2}, layout=KUBEADM, settings=CHECKED)
+    # As after an earlier run. Otherwise the newest machine counts as a successor, and the worker needs its name.
+    roster = json.dumps({"status": {"roster": {"control-plane": " ".join(lab.machines(CP))}}})
+    lab.kubectl("patch", "rolloutpermit", permit_name(CLUSTER), "--subresource=status", "--type=merge", "-p", roster)
     set_storage(lab, "rebuilding")
     full = max(lab.machines(WEB))  # machines of equal rank are deleted in the order of their names
     set_node_condition(lab, full, "DiskPressure", "True")

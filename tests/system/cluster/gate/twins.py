@@ -120,7 +120,8 @@ def _machine(machine: Object) -> Object:
     return {
         "version": machine["spec"]["version"],
         "hooks": sorted(key for key in machine["metadata"]["annotations"] if key.startswith("pre-terminate.")),
-        "ready": condition(machine, "Ready"),
+        # Without a Node, it depends on the infrastructure provider whether Ready is False or Unknown.
+        "ready": condition(machine, "Ready") if "nodeRef" in machine.get("status", {}) else "no Node",
         "conditions": _conditions(machine, ("UpToDate", "Deleting", *gates)),
     }
 
