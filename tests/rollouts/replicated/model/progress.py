@@ -66,18 +66,25 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
         return "a commit arrived during the run"
     if any(not call.ok and run.started <= call.ended <= run.ended for call in history.hook_calls):
         return "a hook failed"
-    if not run.repair and "[repair]" in run.message and _was_down_with_another(last[-1], history, replacements):
+    if "[repair]" in run.message and _was_down_with_another(last[-1], history, replacements, run):
         return "a machine that was down together with another goes only by name"
     return next(filter(None, (obstacle(state, history, replacements) for state in last)), "")
 
 
-def _was_down_with_another(now: State, history: History, replacements: list[Replacement]) -> bool:
-    """Return whether a machine that may hold data is still down since a second one was down or being replaced."""
+def _was_down_with_another(now: State, history: History, replacements: list[Replacement], run: Run) -> bool:
+    """Return whether an unnamed machine that may hold data is still down since another one was down or replaced."""
     for state in history.between(0, now.at):
-        down = {name for name, each in state.machines.items() if not (each.available or state.is_empty(name))}
+        down = set()
+        for name, each in state.machines.items():
+            may_hold_data = not state.is_empty(name) or (each.had_node and not each.watched)
+            if may_hold_data and not each.available:
+                down.add(name)
         since = history.between(state.at, now.at)
-        for name in down:
-            wiped = any(each.is_open(state.at) and name != each.successor for each in replacements)
+        for name in down.difference(run.named):
+            # A scale-down may soak too.
+            soaking = (each for each in replacements if 0 <= state.at - each.filled < history.settings.soak)
+            unconfirmed = [*soaking, *(each for each in replacements if each.is_open(state.at))]
+            wiped = any(name != each.successor for each in unconfirmed)
             still = all(name in each.machines and not each.machines[name].available for each in since)
             if still and (len(down) > 1 or wiped):
                 return True
@@ -142,6 +149,13 @@ def obstacle(state: State, history: History, replacements: list[Replacement]) ->
     return next((reason for reason, holds in reasons.items() if holds), "")
 
 
+def _etcd_needs_a_leaving_member(state: State) -> bool:
+    """No provider can finish that deletion. It takes a host that is lost just before another machine's permit."""
+    pool = next(pool for pool in state.pools.values() if pool.control_plane)
+    staying = sum(machine.available for machine in state.members(pool.name))
+    return pool.deleting > 0 and staying <= (state.voters - 1) // 2
+
+
 def _ending(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     """Yield findings for an unfinished rollout and, if nobody attends to it, for missing notifications.
 
@@ -155,6 +169,8 @@ def _ending(history: History, replacements: list[Replacement]) -> Iterator[Findi
             yield Finding(end, "silent", f"{run.name} waits for an approval that it has not asked for")
         return
     reason = "" if history.attended else obstacle(final, history, replacements)
+    if history.attended and _etcd_needs_a_leaving_member(final):
+        reason = "etcd keeps its quorum only through a member that is being deleted"
     yield Finding(end, "unfinished", f"the last outcome is {run.outcome}, in {run.name}: {run.message}", reason)
     if not reason or run.outcome in ("failed", "refused"):
         return
