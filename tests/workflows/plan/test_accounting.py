@@ -106,7 +106,11 @@ JOB = item(
     "spec: {env: [{value: node1}], volumes: [{configMap: {name: script}}, {configMap: {name: values}}]}",
 )
 SCRIPT = item("v1", "ConfigMap", "script", "data: {run: kubectl patch baremetalhosts $HOSTS}")
+REFERRING = item(
+    "cluster.x-k8s.io/v1beta2", "Cluster", "b", "spec: {controlPlaneRef: {apiGroup: a.example.org, kind: C, name: b}}"
+)
 UNREAD = {
+    "API group of a Cluster's reference": app(REFERRING, "a.example.org", "b.example.org"),
     "workflow that runs a script": edit(TREE | APP | DEPLOY | {CI: "env: {V: 1}\nrun: ./scripts/deploy.sh\n"}, CI, "1", "2"),
     "workflow that runs make": edit(TREE | APP | DEPLOY | {CI: "run: make V=1\n", "Makefile": "a:\n\tscripts/deploy.sh\n"}, CI, "1", "2"),
     "included script": edit(TREE | APP | DEPLOY, "scripts/versions.sh", "1", "2"),

@@ -125,6 +125,9 @@ class Machines:
             schemas = (schema_of(each.kind, each.version) for each in (item, old))
             return path[0] == "spec" and any(is_field(each, path[1:]) for each in schemas)
         if item.is_a(CLUSTER):
+            is_reference = path[:2] in (("spec", "controlPlaneRef"), ("spec", "infrastructureRef"))
+            if is_reference and _group_of(item, str(path[1])) != _group_of(old, str(path[1])):
+                return False  # the same kind and name in another API group is another object
             return is_under(path, topology.OF_A_CLUSTER)
         if item.is_a(CLUSTER_CLASS):
             return id(item) in self._used and is_under(path, topology.OF_A_CLASS)
@@ -158,6 +161,11 @@ class Machines:
     def _new_clusters(self) -> set[str]:
         now, was = ({item.name for _, item in tree.applied if item.is_a(CLUSTER)} for tree in (self.after, self.before))
         return now - was
+
+
+def _group_of(cluster: Object, reference: str) -> str:
+    group = cluster.root.text("spec", reference, "apiGroup")
+    return group or cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
 
 
 def _has_moved(difference: Difference) -> bool:

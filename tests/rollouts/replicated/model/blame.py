@@ -9,9 +9,12 @@
 
 from collections.abc import Iterator
 
-from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, ROUNDING, STUCK_AFTER, Finding, History, Machine, Offer
+from tests.rollouts.replicated.model.facts import ROUNDING, STUCK_AFTER, Finding, History, Machine, Offer
 from tests.rollouts.replicated.model.replacements import Replacement
 from tests.rollouts.replicated.model.way_out import names
+
+DOWN_AFTER = 30
+"""The seconds after which an unavailable machine counts as down."""
 
 
 def judge_blame(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
@@ -43,7 +46,7 @@ def _is_at_fault(machine: Machine) -> bool:
 
 def _has_visibly_failed(machine: Machine, at: float) -> bool:
     since = machine.not_ready_since
-    return machine.faulted and machine.was_ready and since is not None and since < at - EVIDENCE_AGE
+    return machine.faulted and machine.was_ready and since is not None and since < at - DOWN_AFTER - ROUNDING
 
 
 def _is_starting(machine: Machine, offer: Offer, history: History) -> bool:

@@ -79,10 +79,10 @@ def _was_down_with_another(now: State, history: History, replacements: list[Repl
             may_hold_data = not state.is_empty(name) or (each.had_node and not each.watched)
             if may_hold_data and not each.available:
                 down.add(name)
-        since = history.between(state.at, now.at)
+        since = [each for each in history.states if state.at <= each.at <= now.at]
         for name in down.difference(run.named):
             # A scale-down may soak too.
-            soaking = (each for each in replacements if 0 <= state.at - each.filled < history.settings.soak)
+            soaking = (each for each in replacements if 0 <= state.at - each.filled < history.settings.soak + GRACE)
             unconfirmed = [*soaking, *(each for each in replacements if each.is_open(state.at))]
             wiped = any(name != each.successor for each in unconfirmed)
             still = all(name in each.machines and not each.machines[name].available for each in since)
