@@ -125,6 +125,8 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(300, id="an upgrade cycle names the failed worker"),
         pytest.param(491, id="the second check counts a successor's revoked permit only once"),
         pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
+        pytest.param(665, id="the gate is not called down just after a run's last write"),
+        pytest.param(1119, id="a repair run waits for the second of two named machines"),
     ],
 )
 def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int) -> None:

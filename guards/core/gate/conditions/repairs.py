@@ -120,6 +120,7 @@ def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
 def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold unless every machine that the controller could pick may go now."""
     found, first = candidates(poll, pool, removal), next_to_go(poll, pool, removal)
+    named = poll.parameters.repair_machines
     if not found:
         yield Finding("repair", "a repair run removes no available machine")
     elif not first:
@@ -130,7 +131,11 @@ def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding
     elif early := [m for m in first if loss_of(poll, m) > Loss.DEGRADED]:
         yield Finding("repair-after", f"{names(early)} may still come back")
     elif rivals := [m for m in could_go(poll, pool, removal) if m not in first]:
-        yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(first)}")
+        may_go_soon = [m for m in rivals if m in found and m.name in named and loss_of(poll, m) > Loss.DEGRADED]
+        if may_go_soon == rivals and not is_empty(poll, first[0]):  # it then does not matter which one goes first
+            yield Finding("repair-after", f"{names(rivals)} may still come back")
+        else:
+            yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(first)}")
     elif not (removal.only_unavailable and _outrank_the_available(poll, pool, first)):
         yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(first)}")
 
