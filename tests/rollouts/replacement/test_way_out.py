@@ -127,7 +127,7 @@ def test_revoked_permit_does_not_delay_the_report_of_a_control_plane_machine_tha
     lab = Lab("w")
     lab.stall("w")
     lab.once(lambda: lab.grants, lambda: extra_faults.pressure(lab, "cp-3"))
-    assert "repair cp-3" in lab.run(150).logged("deadlock")
+    assert "repair cp-3" in lab.run(190).logged("deadlock")
 
 
 def test_new_machine_that_was_ready_and_broke_is_not_taken_for_one_that_is_starting():

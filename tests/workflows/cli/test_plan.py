@@ -86,7 +86,8 @@ def test_markdown_plan_lists_pools_and_findings_for_pull_request(on: Type, edite
     written(edited, {"lab/all.yaml": text.replace('maxSurge: "0%"', "maxSurge: 1")})
     result = on("--git", "HEAD", "-o", "markdown")
     assert result.exit_code == 3
-    assert "| MachineDeployment homelab-workers | 3 of 3, one by one | version v1.35.0 → v1.35.1 |" in result.stdout
+    pace = "up to 2 at a time; new machines come first, which needs 1 spare host"
+    assert f"| MachineDeployment homelab-workers | 3 of 3, {pace} | version v1.35.0 → v1.35.1 |" in result.stdout
     assert "- ✖ lab/all.yaml:" in result.stdout
 
 

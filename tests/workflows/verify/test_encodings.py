@@ -27,7 +27,9 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
     written(tmp_path, {path: mark + text.replace("\n", newline) for path, text in TREE.items()})
     assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
     found = read(str(tmp_path), "HEAD")
-    assert (found.rolled, found.removed, found.objections) == ({}, {}, ())
+    assert (found.rolled, found.removed) == ({}, {})
+    # Flux may read an ignore file differently now.
+    assert [(each.rule, ".sourceignore" in each.what) for each in found.objections] == [("unread", True)]
 
 
 @pytest.mark.parametrize(("levels", "refused"), [(LEVELS, False), (LEVELS + 1, True), (100_000, True)])

@@ -17,7 +17,7 @@ from guards.core.gate.conditions.records import (
 )
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Ready
-from guards.core.replacements import Departure, Replacement
+from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.rollout.tracking.attention import has_overrun
 from guards.core.verdict import Wait
 from tests.support.core.builders import WORKERS, after, deleting, machine, pool, starting
@@ -59,7 +59,8 @@ SOAK = "the soak time until 2026-01-01 12:08:20 UTC"
         ([W_2], vacant(), {}, ["a new Machine"]),
         ([*BEHIND, W_2], vacant(), {"pools": UPGRADING}, [VERSION]),
         ([*BEHIND, starting("w-1")], succeeded("w-0", "w-1"), {"pools": UPGRADING}, ["w-1 to become available"]),
-        (BEHIND, vacant(), {"pools": UPGRADING, "soak": {"": "24h"}}, []),
+        (BEHIND, vacant(cause=Cause.UNPERMITTED), {"pools": UPGRADING, "soak": {"": "24h"}}, []),
+        (BEHIND, vacant(), {"pools": UPGRADING, "soak": {"": "24h"}}, ["the soak time until 2026-01-02 10:03:20 UTC"]),
         (BEHIND, vacant(pool="workers/deleted"), {"pools": UPGRADING}, []),
         ([], vacant(), {"checks": {CEPH: FAILING}}, ["check ceph (failing)"]),
         ([], succeeded("w-0", "w-1"), {}, []),
