@@ -28,8 +28,9 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
     assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
     found = read(str(tmp_path), "HEAD")
     assert (found.rolled, found.removed) == ({}, {})
-    # Flux may read an ignore file differently now.
-    assert [(each.rule, ".sourceignore" in each.what) for each in found.objections] == [("unread", True)]
+    # Flux may read its ignore file differently now, and with it the file that it ignores.
+    assert [each.rule for each in found.objections] == ["unread"] * 2
+    assert not any(name in each.what for each in found.objections for name in ("all.yaml", "values.env", "flux.yaml"))
 
 
 @pytest.mark.parametrize(("levels", "refused"), [(LEVELS, False), (LEVELS + 1, True), (100_000, True)])

@@ -227,6 +227,9 @@ class Review:
         the next machine if it uses up the budget.
         """
         if copy.complete:
+            host, states = copy.host, self._recent_states()
+            if not self.event.before.checked and any(host in s.machines and s.machines[host].available for s in states):
+                return TOO_RECENT  # without a check, only the Machine's Ready condition can show it
             since = self.event.before.machines[copy.host].down_since or 0  # or its storage has never worked
         else:
             wipes = (each for each in self.history.departures if not each.in_place)
