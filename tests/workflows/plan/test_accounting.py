@@ -110,6 +110,9 @@ REFERRING = item(
     "cluster.x-k8s.io/v1beta2", "Cluster", "b", "spec: {controlPlaneRef: {apiGroup: a.example.org, kind: C, name: b}}"
 )
 UNREAD = {
+    "removed Application of hosts": (
+        TREE | APP | {"hosts/a.yaml": HOST, "hosts.yaml": application(source="path: hosts")}, {"hosts.yaml": ""}
+    ),
     "API group of a Cluster's reference": app(REFERRING, "a.example.org", "b.example.org"),
     "workflow that runs a script": edit(TREE | APP | DEPLOY | {CI: "env: {V: 1}\nrun: ./scripts/deploy.sh\n"}, CI, "1", "2"),
     "workflow that runs make": edit(TREE | APP | DEPLOY | {CI: "run: make V=1\n", "Makefile": "a:\n\tscripts/deploy.sh\n"}, CI, "1", "2"),

@@ -82,6 +82,11 @@ def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
     is_contained = not is_redirected and reader.files == reader.resources and not any(map(_copies, reader.sides))
     if why and not is_contained:
         return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm)
+    by = reader.applier.by
+    is_removed_application = by is not None and by.kind == "Application" and reader.is_edited and reader.now is None
+    if is_removed_application and any(each.is_host for each in reader.applier.objects):
+        text = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
+        return Doubt(label, reader.at, text, files, is_firm=True)
     for path in (each for each in fields if not is_under(each, _FOLLOWED)):
         text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
         if is_under(path, _OF_THE_CONTENT) or any(build.is_chart for build in reader.applier.builds):
