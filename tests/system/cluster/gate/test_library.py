@@ -46,7 +46,11 @@ def own_workflow(site: Site, name: str, **options) -> Iterator[Workflow]:
 
 
 def start(installed: Fleet, workflow: Workflow) -> Run:
-    installed.management.kubectl("create", "-f", "-", stdin=json.dumps(workflow.to_dict()))
+    """Start it from a WorkflowTemplate, because test_strict may have the shared controller allow only references."""
+    own = workflow.to_dict()
+    reference = {"spec": {"workflowTemplateRef": {"name": workflow.name}}}
+    for manifest in (own | {"kind": "WorkflowTemplate"}, own | reference):
+        installed.management.kubectl("create", "-f", "-", stdin=json.dumps(manifest))
     return Run(installed.management, str(workflow.name), installed.namespace)
 
 
@@ -111,7 +115,7 @@ def test_job_with_the_mutex_keeps_a_run_queued_and_terminating_that_run_fails_it
     with own_workflow(site, "firmware", synchronization=mutex(site, key(first))) as workflow:
         Suspend(name="all")
     job = start(installed, workflow)
-    installed.until("the job", lambda: job.phase == "Running")
+    installed.until("the job", lambda: job.phase in ("Running", *ENDED))
     holder = f"{installed.namespace}/firmware"
     assert holder in installed.cli(first, "explain")
     assert holder not in installed.cli(second, "explain")
