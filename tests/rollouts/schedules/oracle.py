@@ -22,6 +22,7 @@ from guards.simulator import Simulation
 from guards.simulator.admission import ETCD_LEAVING
 from guards.simulator.deployments import REVISION, deletion_order, machines_of, sets_of
 from guards.simulator.records import MachineRecord, Record, SetRecord, Template
+from tests.rollouts.replicated.model.facts import Finding
 from tests.rollouts.schedules.schedule import LATE_WRITE
 
 FRESHNESS, LIFETIME = 10, 90
@@ -31,15 +32,6 @@ ROUNDING = 1
 
 TOO_RECENT = "the failure is too recent to be known"
 NO_EXPIRY = "a permit for a DELETE does not expire"
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    at: float
-    kind: str
-    text: str
-    excuse: str = ""
-    """The documented limit that covers the finding. Empty for a violation."""
 
 
 @dataclass(frozen=True, slots=True)
