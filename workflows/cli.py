@@ -138,6 +138,7 @@ gate_app = typer.Typer(
 )
 gate_app.command("open", epilog=f"{gate.OPEN_EXAMPLES}\n{CODES}")(gate.open_gate)
 gate_app.command("close", epilog=f"{gate.CLOSE_EXAMPLES}\n{CODES}")(gate.close_gate)
+gate_app.command("skip", epilog=f"{gate.SKIP_EXAMPLES}\n{CODES}")(gate.skip)
 app.add_typer(gate_app, name="gate")
 
 

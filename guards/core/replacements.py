@@ -91,6 +91,14 @@ class Replacement:
         return Scope.CONTROL_PLANE if self.pool == Scope.CONTROL_PLANE else Scope.WORKERS
 
     @property
+    def since(self) -> str:
+        """When the record's latest removal or update began, or else when it was opened.
+
+        A retry or a later update reuses the record's name, so a printed command also quotes this.
+        """
+        return f"{self.departed_at or self.opened_at:%Y-%m-%dT%H:%M:%SZ}"
+
+    @property
     def closing_discards(self) -> str:
         """What a person gives up by closing this record. Print it wherever `commands.close` is offered."""
         machines = ", ".join(each.machine for each in self.pending)
@@ -104,22 +112,6 @@ class Replacement:
     def owes_hooks(self, machine: str) -> bool:
         """Return whether this machine's `afterMachine` hooks have yet to succeed."""
         return any(each.machine == machine for each in self.pending)
-
-    def patch_without(self, machine: str) -> list[dict[str, str | None]]:
-        """Return the JSON patch for the RolloutPermit that drops this machine's pending hooks, and no others.
-
-        Its tests fail once that entry has gone or moved, and for a later update of the same Machine. Clearing
-        `availableAt` makes the soak time and `stableFor` start afterwards, as they do after a hook.
-        """
-        path = f"/status/replacements/{self.name}"
-        entry = f"{path}/pending/{[each.machine for each in self.pending].index(machine)}"
-        key, time = ("departedAt", self.departed_at) if machine == self.successor else ("openedAt", self.opened_at)
-        return [
-            {"op": "test", "path": f"{path}/{key}", "value": f"{time:%Y-%m-%dT%H:%M:%SZ}"},
-            {"op": "test", "path": f"{entry}/machine", "value": machine},
-            {"op": "remove", "path": entry},
-            {"op": "add", "path": f"{path}/availableAt", "value": None},
-        ]
 
     def __str__(self) -> str:
         if self.in_place and self.name == self.successor:

@@ -1,1 +1,1 @@
-"""Operator overrides of the admission gate: `gate open` and `gate close`."""
+"""Operator overrides of the admission gate: `gate open`, `gate close` and `gate skip`."""

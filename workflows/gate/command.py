@@ -1,4 +1,4 @@
-"""The `gate open`, `gate close` and `approve` commands."""
+"""The `gate open`, `gate close`, `gate skip` and `approve` commands."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -28,6 +28,11 @@ examples:
 CLOSE_EXAMPLES = """\b
 examples:
   capi-rollout gate close
+"""
+SKIP_EXAMPLES = """\b
+examples:
+  capi-rollout gate skip --replacement homelab-workers-x7k2p --hooks-of homelab-workers-x7k2p
+  capi-rollout gate skip --replacement homelab-workers-x7k2p --dry-run
 """
 APPROVE_EXAMPLES = """\b
 examples:
@@ -89,6 +94,39 @@ def close_gate(which: Which, reason: Reason = "") -> None:
     """Remove all overrides, and revoke any permits left by a run that is no longer active."""
     with _change(which, reason) as change:
         _print(change.close())
+
+
+@reported
+@parameter_flags(without=OF_A_RUN)
+def skip(  # noqa: PLR0913 - a parameter is a flag
+    which: Which,
+    replacement: Annotated[
+        str, typer.Option(metavar="NAME", help="The open replacement, which is normally named after its old Machine.")
+    ],
+    hooks_of: Annotated[
+        str | None,
+        typer.Option(metavar="MACHINE", help="Skip only this machine's afterMachine hooks, and keep the rest."),
+    ] = None,
+    since: Annotated[
+        str | None,
+        typer.Option(metavar="TIME", help="Refuse unless the replacement's latest removal began at this printed time."),
+    ] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
+    yes: Yes = False,
+) -> None:
+    """Close an open replacement without its hooks, soak time and checks, or skip only one machine's hooks.
+
+    Asks for confirmation. Exits with code 3, and changes nothing, if the replacement is gone or has changed.
+    """
+    from workflows.gate.skipping import Skip
+
+    # An unset shell variable must not turn the command into one that discards more.
+    for flag, value in (("--replacement", replacement), ("--hooks-of", hooks_of), ("--since", since)):
+        if value == "":
+            raise Problem(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
+    asked = Skip(replacement, hooks_of or "", since or "")
+    with _change(which, "") as change:
+        _print(change.skip(asked, partial(ask, yes=yes or dry_run), dry_run=dry_run))
 
 
 @reported

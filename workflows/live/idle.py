@@ -203,7 +203,7 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         level=Level.WARNING,
         rule="replacement",
         what=what,
-        impact=impact + (f" Closing it with kubectl discards {record.closing_discards}." if by_hand else ""),
+        impact=impact + (f" Closing it by hand discards {record.closing_discards}." if by_hand else ""),
         commands=tuple(command for step in (*start, *by_hand[-1:]) for command in step.commands),
         headline="A replacement is still open, and no run is active",
         details=(what, *last),

@@ -10,7 +10,7 @@ from guards.core.gate.conditions.checks import checks_of
 from guards.core.gate.conditions.data_safety import most_open
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.repairs import why_named
-from guards.core.gate.machines.accounting import holds_scale_down
+from guards.core.gate.machines.accounting import gate_of, holds_scale_down
 from guards.core.gate.machines.damage import down_with_data
 from guards.core.gate.machines.health import DOWN_AFTER, is_down, never_had_a_node
 from guards.core.gate.machines.order import living, pools_in_order
@@ -58,7 +58,8 @@ def repair_runs(poll: Poll) -> Iterator[Remedy]:
 
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     down = {m.name for m in poll.snapshot.machines_of(Scope.WORKERS) if is_down(m, poll) and not is_starting(poll, m)}
-    return tuple(each for each in open_replacements(poll) if each.gone_at and each.successor in down)
+    stored = {each.name for each in gate_of(poll.snapshot).records.replacements}  # no other can be closed
+    return tuple(e for e in open_replacements(poll) if e.name in stored and e.gone_at and e.successor in down)
 
 
 def _attempts(poll: Poll, base: Attempt, named: Sequence[str]) -> Iterator[Attempt]:
@@ -163,7 +164,7 @@ def _offer(poll: Poll, attempt: Attempt) -> Remedy:
         steps.append((f"{commit}, so that all its machines are outdated", [""]))
     if attempt.scales_by:
         steps.append((f"set replicas of {pool} to {pool.replicas} in git{_why_scaled(poll, attempt, named)}", [""]))
-    steps += [(commands.how_to_close(record), [commands.close(poll, record.name)]) for record in attempt.closes]
+    steps += [(commands.how_to_close(record), [commands.close(poll, record)]) for record in attempt.closes]
     remark = ", which never held data" if not named and is_empty(poll, targets[0]) else ""
     if not (remark or shrinks) and any(m.kubelet_silent for m in targets):
         remark = f", which needs {'their hosts' if targets[1:] else 'its host'} to work"

@@ -8,7 +8,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, permit_name
+from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection, safe
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
@@ -143,9 +143,12 @@ def unmark_connected(poll: Poll) -> str:
     return f"kubectl {secret} --type merge -p {shlex.quote(patch)}"
 
 
-def close(poll: Poll, replacement: str) -> str:
-    """Return the kubectl command that deletes an open record. Print `Replacement.closing_discards` with it."""
-    return _patch(poll, "merge", {"status": {"replacements": {replacement: None}}})
+def close(poll: Poll, record: Replacement) -> str:
+    """Return the command that deletes an open record. Print `Replacement.closing_discards` with it."""
+    # While no run is active, the stored record can be older than the poll's.
+    stored = poll.snapshot.gate.records.replacements if poll.snapshot.gate else ()
+    since = next((each.since for each in stored if each.name == record.name), record.since)
+    return cli(poll, "gate skip", f"--replacement {record.name} --since {since}")
 
 
 def how_to_close(record: Replacement) -> str:
@@ -153,10 +156,5 @@ def how_to_close(record: Replacement) -> str:
 
 
 def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
-    """Return the kubectl command that drops one machine's pending hooks. Typed late or twice, it changes nothing."""
-    return _patch(poll, "json", record.patch_without(machine))
-
-
-def _patch(poll: Poll, kind: str, patch: object) -> str:
-    name, text = permit_name(poll.snapshot.cluster.name), shlex.quote(json.dumps(patch, separators=(",", ":")))
-    return kubectl(poll, f"patch rolloutpermit {name} --subresource status --type {kind} -p {text}")
+    """Return the command that drops one machine's pending hooks. Typed late or twice, it changes nothing."""
+    return cli(poll, "gate skip", f"--replacement {record.name} --hooks-of {machine} --since {record.since}")

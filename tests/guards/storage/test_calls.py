@@ -6,7 +6,7 @@ from guards.shared.hooks import ENTRY, GONE_AT, SKIP
 from guards.shared.storage import encode_storage
 from tests.guards.storage.test_sequence import WIPED
 from tests.support.hooks.argo import AFTER, BEFORE, END, Hooked
-from tests.support.hooks.typed import type_patch
+from tests.support.hooks.typed import type_skip
 from tests.support.rollouts.lab import IN_PLACE
 
 pytestmark = pytest.mark.thorough
@@ -51,5 +51,5 @@ def test_command_that_a_refusing_step_prints_lets_the_next_run_finish():
     lab.fail(AFTER, times=9)
     assert lab.run(storage=STORAGE).exit == 3
     lab.excused.add("w-1")
-    assert type_patch(lab, lab.called(AFTER)[0].values[SKIP])
+    assert type_skip(lab, lab.called(AFTER)[0].values[SKIP])
     lab.rerun(storage=STORAGE).succeeded()

@@ -7,7 +7,7 @@ import pytest
 from guards.core.replacements import Cause, Departure, Replacement
 from tests.support.gate.builders import NOON, WORKERS_KEY
 from tests.support.hooks.argo import AFTER, Hooked
-from tests.support.hooks.typed import type_patch
+from tests.support.hooks.typed import type_skip
 from tests.support.rollouts.lab import HOUR, IN_PLACE, SOAK, SOAKING
 from tests.support.simulator import permit_edits
 
@@ -42,7 +42,7 @@ def test_command_for_a_failed_hook_keeps_the_hook_of_another_machine_even_if_it_
     lab.break_node("w-3")
     failed = lab.rerun()
     assert [each["machine"] for each in permit_edits.status(lab)["replacements"]["w-1"]["pending"]] == ["w-1", "w-3"]
-    assert [type_patch(lab, failed.sentence) for _ in range(2)] == [True, False]
+    assert [type_skip(lab, failed.sentence) for _ in range(2)] == [True, False]
     lab.run().succeeded()
     assert [(call.ok, call.values["prepared"]) for call in lab.called(AFTER, "w-3")] == [(True, "disk of w-3")]
 
@@ -55,7 +55,7 @@ def test_whole_soak_time_follows_the_command_for_a_failed_hook():
     lab.excused.add("w-1")
     failed = lab.run(**SOAKING)
     lab.advance(HOUR)
-    assert type_patch(lab, failed.sentence)
+    assert type_skip(lab, failed.sentence)
     typed = lab.seconds
     lab.run(**SOAKING).succeeded()
     assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2"]
@@ -72,7 +72,7 @@ def test_command_for_a_failed_hook_does_not_drop_the_hook_of_a_later_update_of_t
         lab.advance(3)
         lab.fail(AFTER, "cp-1")
         sentences.append(lab.run(**IN_PLACE).sentence)
-    assert [type_patch(lab, each) for each in sentences] == [False, True]
+    assert [type_skip(lab, each) for each in sentences] == [False, True]
 
 
 @pytest.mark.thorough
@@ -82,7 +82,7 @@ def test_notification_about_a_hanging_hook_offers_to_drop_only_that_hook(workers
     lab.seconds_of[AFTER] = 3 * HOUR
     lab.run(2 * HOUR, until=lambda: lab.urgent, pollInterval="5m")
     assert "skip all afterMachine hooks of w-1" in lab.urgent[0].text
-    assert type_patch(lab, lab.urgent[0].text.partition("; or close")[0]), "the first of its remedies"
+    assert type_skip(lab, lab.urgent[0].text.partition("; or close")[0]), "the first of its remedies"
     assert not permit_edits.status(lab)["replacements"]["w-1"]["pending"]
 
 
@@ -92,4 +92,4 @@ def test_notification_that_offers_to_close_a_record_names_the_machine_whose_chec
     lab.check_fails_after_a_removal()
     lab.check_interval = 20
     lab.run(2 * HOUR, until=lambda: lab.urgent, pollInterval="5m")
-    assert "which discards any soak time and checks of w-2: kubectl" in lab.urgent[0].text
+    assert "which discards any soak time and checks of w-2: capi-rollout gate skip" in lab.urgent[0].text

@@ -24,7 +24,7 @@ def test_log_page_timeout_and_refusal_print_the_way_out_and_the_run_changes_noth
     for text in (run.logged("stuck-deletion"), run.sentence, refusal.sentence):
         assert "[stuck-deletion]" in text
         assert FINALIZER.format(lab.machine(f"{pool}-1").infrastructure.name) in text
-        assert "patch rolloutpermit" not in text
+        assert "gate skip" not in text
     assert pages(lab)
 
 

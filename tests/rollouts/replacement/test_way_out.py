@@ -109,7 +109,7 @@ def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destr
     (page,) = (each.text for each in lab.urgent)
     assert "cp-1 is held" in page
     assert "the replacement of w-3 by w-5 is open, and waits for w-5" in page
-    assert page.index("set replicas of MachineDeployment w to 1") < page.index("patch rolloutpermit")
+    assert page.index("set replicas of MachineDeployment w to 1") < page.index("gate skip")
     assert "gate open" not in page
     assert run.logged("deadlock")
 
@@ -117,7 +117,7 @@ def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destr
 @pytest.mark.parametrize("remedy", [lambda lab: lab.change("w", replicas=1), Lab.close_records], ids=["scale", "close"])
 def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
     lab = held_by_a_lost_worker()
-    assert "patch rolloutpermit" in lab.run(scope="control-plane", **SETTINGS).sentence
+    assert "gate skip" in lab.run(scope="control-plane", **SETTINGS).sentence
     remedy(lab)
     lab.advance(30)
     assert lab.rerun(scope="control-plane", **SETTINGS).exit == 0

@@ -19,7 +19,7 @@ from tests.rollouts.replicated.trace import clock, timeline
 REMEDIES = {
     "scale a pool down": r"et replicas of",
     "submit --repair --machine": r"submit .*--machine", "submit --repair": r"submit .*--repair",
-    "remove a finalizer": r"finalizers", "close a replacement": r"patch rolloutpermit",
+    "remove a finalizer": r"finalizers", "close a replacement": r"gate skip",
     "repair a machine": r"^repair \S+$",
 }  # fmt: skip
 COMMAND = re.compile(r"capi-rollout (gate )?\w+|argo resume|nudge|delete-machine|delete machine")

@@ -37,7 +37,7 @@ RANKS = {
     Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
     Rank.REPAIR: r" patch .*finalizers",
     Rank.DELETE: r" delete machine ",
-    Rank.OVERRIDE: r"^capi-rollout gate open| patch (rolloutpermit|secret) ",
+    Rank.OVERRIDE: r"^capi-rollout gate (open|skip)| patch secret ",
 }
 
 

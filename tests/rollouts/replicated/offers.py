@@ -34,5 +34,5 @@ def _offered(text: str, loss: str, recorder: Recorder) -> Offered:
     named = {name for each in commands if each.rank is Rank.NAME for name in each.machines}
     named -= {name for run in history.runs[-1:] for name in run.named}
     existing = history.states[-1].machines.keys()
-    discards = any(" patch rolloutpermit " in each.command for each in commands)
+    discards = any(" gate skip " in each.command for each in commands)
     return Offered(text, loss, tuple(sorted(removes & existing)), tuple(sorted(named & existing)), discards)

@@ -123,7 +123,7 @@ class Operator:
         """Return whether the remedy skips a hook that has failed three times in a row. No other run would help."""
         calls = [each for each in self._cluster.calls if each.phase == AFTER][-3:]
         broken = len(calls) == 3 and not any(each.ok for each in calls) and self._cluster.active_run is None
-        return broken and '/pending/0"' in remedy.name
+        return broken and " --hooks-of " in remedy.name
 
     def _is_time_for(self, remedy: Remedy) -> bool:
         run = self._cluster.active_run

@@ -4,10 +4,9 @@ import json
 import re
 import shlex
 from contextlib import chdir, nullcontext
-from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from functools import cache, reduce
+from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -15,10 +14,10 @@ from unittest.mock import patch
 from click.testing import CliRunner
 from typer.main import get_command
 
-from guards.kube.access import INFRASTRUCTURE, ROLLOUT_PERMIT, WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import INFRASTRUCTURE, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
 from guards.parameters import ASKED
-from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from guards.simulator import Simulation, faults
 from guards.simulator.conditions import provider_id
 from guards.simulator.simulation import RUN_NAMESPACE
@@ -140,8 +139,6 @@ class Terminal:
         cluster, (verb, kind, name, *rest) = self._cluster, words
         if flags.get("-n", "default") != cluster.namespace:
             raise LookupError("not found in this namespace")
-        if (verb, kind, name, rest) == ("patch", "rolloutpermit", permit_name(cluster.cluster.name), []):
-            return self._patch(name, flags)
         if (verb, rest) == ("patch", []) and re.fullmatch(r"metalmachines?(\.[\w.-]+)?", kind.lower()):
             return self._patch_infrastructure(name, flags)
         if (verb, kind, rest) == ("patch", "server.metal.sidero.dev", []):
@@ -160,12 +157,6 @@ class Terminal:
                 cluster.poke(pool)
         return None
 
-    def _patch(self, name: str, flags: dict[str, str]) -> None:
-        if flags["--subresource"] != "status":
-            raise ValueError("only the status can be patched")
-        body = self.client.get(ROLLOUT_PERMIT, self._cluster.namespace, name)
-        self.client.update_status(ROLLOUT_PERMIT, self._cluster.namespace, _after_patch(body, flags))
-
     def _patch_server(self, name: str, flags: dict[str, str]) -> None:
         """Withdraw a Sidero Server, which is named in its Machine's providerID."""
         [machine] = (each for each in self._cluster.machines() if provider_id(each) == f"sidero://{name}")
@@ -181,7 +172,9 @@ class Terminal:
 
 
 def _after_patch(body: dict, flags: dict[str, str]) -> dict:
-    return {"merge": _merged, "json": _patched}[flags["--type"]](body, json.loads(flags["-p"]))
+    if flags["--type"] != "merge":
+        raise ValueError("only a merge patch is simulated")
+    return _merged(body, json.loads(flags["-p"]))
 
 
 def _parsed(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
@@ -214,18 +207,3 @@ def _merged(old: object, change: object) -> object:
     old = old if isinstance(old, dict) else {}
     merged = old | {key: _merged(old.get(key), value) for key, value in change.items()}
     return {key: value for key, value in merged.items() if value is not None}
-
-
-def _patched(body: dict, operations: list[dict]) -> dict:
-    """Apply the `test`, `add` and `remove` operations of a JSON patch (RFC 6902)."""
-    body = deepcopy(body)
-    for operation in operations:
-        *path, last = (int(part) if re.fullmatch(r"\d+", part) else part for part in operation["path"].split("/")[1:])
-        parent = reduce(lambda node, key: node[key], path, body)
-        if operation["op"] == "add":
-            parent[last] = operation["value"]
-        elif operation["op"] == "remove":
-            del parent[last]
-        elif operation["op"] != "test" or parent[last] != operation["value"]:
-            raise ValueError(f"{operation} failed")
-    return _merged({}, body)  # the API server prunes nulls

@@ -70,7 +70,7 @@ def test_printed_submit_must_not_be_refused_for_the_last_run() -> None:
 def test_printed_command_must_name_each_machine_whose_hook_it_discards(message: str, kinds: set[str]) -> None:
     script = Script()
     script.hook(AFTER, "w-1", ok=False)
-    script.type("kubectl patch w-2", message, dropped_hooks=("w-1", "w-2"))
+    script.type("gate skip w-2", message, dropped_hooks=("w-1", "w-2"))
     assert script.unsafe() == kinds
 
 
@@ -78,7 +78,7 @@ def test_printed_command_must_name_each_machine_whose_hook_it_discards(message: 
 def test_closing_a_replacement_is_an_override_and_must_name_the_soaking_machine(message: str, kinds: set[str]) -> None:
     script = Script(soak=600)
     script.replace("w-1", "w-4")
-    script.type("kubectl patch", message, closed=(("w-1", "w-4"),))
+    script.type("gate skip", message, closed=(("w-1", "w-4"),))
     script.wait(1)
     script.grant("w-2")
     assert script.unsafe() == {"needless-override", *kinds}
@@ -90,7 +90,7 @@ def test_closing_is_needed_only_if_an_older_machine_waits_for_the_failed_success
     script.replace("w-1", "w-4")
     script.machine("w-4", available=False, passed_over=True, owner="new")
     script.machine("w-2", available=not older_is_down)
-    script.type("kubectl patch", "closes w-4", closed=(("w-1", "w-4"),))
+    script.type("gate skip", "closes w-4", closed=(("w-1", "w-4"),))
     assert script.unsafe() == kinds
 
 
@@ -140,12 +140,15 @@ def test_exception_in_the_simulation_is_a_violation() -> None:
 
 def test_operator_finds_each_command_in_running_text_without_the_words_around_it() -> None:
     nudge = "kubectl -n default annotate machinedeployment a capi-rollout/nudge=$(date +%s) --overwrite"
-    close = """kubectl -n default patch rolloutpermit p -p '{"a": null, "b": [1]}'"""
+    patch = """kubectl -n argo patch secret s -p '{"a": null, "b": [1]}'"""
+    skip = "capi-rollout gate skip --replacement a-1 --since 2026-01-05T00:00:00Z"
     submit, override = "capi-rollout submit --cluster c", "capi-rollout gate open --machine a-1 --reason REASON"
-    message = f"next: {nudge} [back-off]; check: kubectl get machines. Or {close}; {submit}, or else: {override}."
+    message = f"next: {nudge} [back-off]; check: kubectl get machines. Or {patch}; {skip}; {submit}"
+    message += f", or else: {override}."
     assert [(each.command, each.rank) for each in commands_in(message)] == [
         (nudge, Rank.ROUTINE),
-        (close, Rank.OVERRIDE),
+        (patch, Rank.OVERRIDE),
+        (skip, Rank.OVERRIDE),
         (submit, Rank.RUN),
         (override, Rank.OVERRIDE),
     ]

@@ -6,13 +6,11 @@ from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import fields, replace
 from datetime import datetime
-from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
 import typer
 
-from guards.core.gate import commands
 from guards.core.permits import Permit
 from guards.core.replacements import Cause, Departure, Records, Replacement
 from guards.kube.api.client import Client
@@ -97,14 +95,12 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
     assert is_stored(written)
 
 
-def test_suggested_command_deletes_only_the_named_machines_record_from_the_rollout_permit(
-    gate: Gate, management: Management
-) -> None:
+def test_documented_patch_deletes_only_the_named_record(gate: Gate, management: Management) -> None:
     record = {"pool": "workers/w", "openedAt": THEN}
     status = permit("Machine") | {"replacements": {"w-1": record, "w-2": record}, "roster": {"workers/w": "w-3"}}
     gate.set_status(status)
-    poll = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name="a", namespace=gate.namespace)))
-    management.run("sh", "-c", commands.close(poll, "w-1"))
+    patch = "--subresource=status", "--type=merge", "-p", '{"status":{"replacements":{"w-1":null}}}'
+    management.kubectl("-n", gate.namespace, "patch", "rolloutpermit", "capi-rollout-a", *patch)
     assert gate.must("GET", gate.status_path)["status"] == status | {"replacements": {"w-2": record}}
 
 

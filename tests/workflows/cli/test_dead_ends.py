@@ -25,7 +25,7 @@ def test_explain_leads_out_of_a_stuck_deletion_and_offers_nothing_that_would_cha
     finish(lab.person, tmp_path, enforce="true", workersTimeout=timeout, canary='{"": {"soak": "1m"}}')
     commands = printed(lab)
     assert commands.index('"accepted":false') < commands.index(f'{name} --type merge -p \'{{"metadata":{{"finalizers"')
-    assert not any(each in commands for each in ("patch rolloutpermit", "gate open"))
+    assert not any(each in commands for each in ("gate skip", "gate open"))
     lab.person.change(FIRST, replicas=2)
     faults.remove_finalizer(lab.person, name)
     lab.person.advance(60)

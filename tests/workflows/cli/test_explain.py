@@ -113,7 +113,7 @@ def test_explain_leads_with_one_sentence_and_keeps_lines_short_and_commands_apar
     assert not any("namespace storage" in line for line in commands), "foreign text offers no command"
     assert max(len(line) for line in lines if line not in commands) <= 204
     advised = text.partition("What to do:")[2].partition("\n\n")[0]
-    assert not any(word in advised for word in ("gate open", "patch rolloutpermit", "delete machine"))
+    assert not any(word in advised for word in ("gate open", "gate skip", "delete machine"))
 
 
 HOLDS: dict[str, Callable[[Enforced], None]] = {
@@ -213,10 +213,10 @@ def test_status_refers_to_explain_for_the_remedies_of_a_refusal(lab: Enforced) -
 
 def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_gate(lab: Enforced) -> None:
     after_one_machine(lab, canary=SOAK)
-    assert "patch rolloutpermit" in lab.cli("status").stdout
+    assert "gate skip" in lab.cli("status").stdout
     for name in (f"{CP}-1", f"{CP}-2"):
         faults.power_loss(lab.person, name)
     lab.person.advance(120)
-    assert "patch rolloutpermit" not in lab.cli("status").stdout
+    assert "gate skip" not in lab.cli("status").stdout
     assert "etcd has probably lost quorum" in lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").stderr
     assert "gate close --cluster homelab" in lab.cli("explain").stdout

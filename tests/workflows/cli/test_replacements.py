@@ -1,6 +1,5 @@
 """Tests of `status`, `explain`, `watch`, `plan` and `stop` while a machine's replacement is unfinished."""
 
-import json
 import shlex
 from pathlib import Path
 from typing import Any
@@ -88,8 +87,7 @@ def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_fini
     configure(folder, "homelab")
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "held")]
 
-    assert json.loads(shlex.split(close)[-1]) == {"status": {"replacements": {LAST: None}}}
-    permit_edits.patch(lab.person, replacements={})
+    assert run(*shlex.split(close)[1:], "--yes").exit_code == 0
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
 
 
@@ -151,4 +149,4 @@ def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(
     assert not any("window" in lab.cli(verb).stdout for verb in ("status", "explain", "runs"))
     commands = [command for each in insights(lab, "check") for command in each["commands"]]
     assert f"argo resume -n argo {RUN}" in commands
-    assert any("patch rolloutpermit" in command and LAST in command for command in commands)
+    assert any("gate skip" in command and LAST in command for command in commands)

@@ -9,10 +9,10 @@ import pytest
 
 from ci.cluster import network
 from guards.runner.follower import result_of
-from guards.shared.naming import WORKFLOW_TEMPLATE
+from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.hooked import AWKWARD, calls, direct, hooks
-from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab, version
+from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab, NewLab, version
 from tests.system.cluster.gate.provision import apply_export
 from tests.system.cluster.gate.test_interruptions import kill
 from tests.system.cluster.gate.test_kubeadm_rollouts import finished_runs, triggered_runs
@@ -135,10 +135,12 @@ def test_printed_command_drops_a_failed_hook_once_and_keeps_the_replacement_open
     lab.commit(1, WEB)
     run = lab.submit("workers")
     lab.finish(run, 3, "hook")
-    (command,) = re.findall(r"kubectl -n \S+ patch rolloutpermit .*?\]'", run.message)
-    record = json.loads(lab.execute(f"{command} -o json"))["status"]["replacements"][old]
+    (command,) = re.findall(r"gate skip [^;]*? --since \S+Z", run.message)
+    lab.cli(*command.split(), "--yes")
+    record = lab.management.get("rolloutpermit", permit_name(CLUSTER), lab.namespace)["status"]["replacements"][old]
     assert (record["pending"], "availableAt" in record) == ([], False)
-    assert "rejected" in lab.execute(f"{command} || echo rejected")
+    again = lab.management.workflows(*command.split(), "--yes", "--site", str(lab.site))
+    assert (again.returncode, "no pending afterMachine hooks" in again.stderr) == (3, True)
 
     run = lab.submit("workers")
     lab.finish(run)

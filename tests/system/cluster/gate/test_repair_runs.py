@@ -31,7 +31,7 @@ def follow(lab: Lab, advice: str) -> Run:
         elif words[0] == "submit":
             return Run(lab.management, lab.cli(*words, "-o", "name").strip().split("/")[-1], lab.namespace)
         else:
-            lab.cli(*words)
+            lab.cli(*words, *(["--yes"] if words[:2] == ["gate", "skip"] else []))
     raise AssertionError(f"no run is offered: {advice}")
 
 

@@ -4,11 +4,9 @@ removed while a check fails.
 
 import json
 import time
-from types import SimpleNamespace
 
 import pytest
 
-from guards.core.gate import commands
 from guards.shared.naming import permit_name
 from tests.system.cluster.gate.faults import no_free_host
 from tests.system.cluster.gate.kubeadm import set_node_condition
@@ -161,9 +159,7 @@ def test_new_machine_that_was_never_ready_can_be_removed_even_while_a_health_che
 
 
 @pytest.mark.deep
-def test_run_completes_after_an_operator_marks_the_last_machine_replacement_as_finished_with_kubectl(
-    new_lab: NewLab,
-) -> None:
+def test_run_completes_after_an_operator_closes_the_last_replacement(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=CHECKED)
     set_storage(lab, "ok")
     (worker,) = lab.machines(WEB)
@@ -172,8 +168,7 @@ def test_run_completes_after_an_operator_marks_the_last_machine_replacement_as_f
     lab.until(run, "a departure", lambda: lab.seen.departures)
     set_storage(lab, "rebuilding")
     lab.until(run, "the failing check", lambda: "failing" in lab.seen.replacements[worker].get("waitingFor", ""))
-    poll = SimpleNamespace(snapshot=SimpleNamespace(cluster=SimpleNamespace(name=CLUSTER, namespace=lab.namespace)))
-    lab.execute(commands.close(poll, worker))
+    lab.cli("gate", "skip", "--replacement", worker, "--yes")
     lab.finish(run)
     assert (lab.seen.violations(), lab.seen.replacements, needs_attention(lab)) == ([], {}, False)
 

@@ -18,7 +18,8 @@ def follow_the_advice(lab: Lab, run: Run, machine: str) -> list[str]:
     print(explanation)
     commands = commands_in(explanation)
     assert commands[-1] in logged
-    assert all(each.startswith("kubectl") and "rolloutpermit" not in each for each in commands)
+    assert all(each.startswith("kubectl") for each in commands)
+    assert "gate skip" not in explanation
     for command in commands:
         lab.execute(command)
     return commands

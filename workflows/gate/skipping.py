@@ -1,0 +1,68 @@
+"""What `gate skip` discards: an open replacement, or the pending `afterMachine` hooks of one of its machines."""
+
+from dataclasses import dataclass
+
+from guards.core.explain.overdue import only_closing, skipping_hooks
+from guards.core.permits import Gate
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.wording import few
+from guards.kube.fields import items, mapping
+from guards.kube.permits import with_status
+from guards.kube.ports import Object
+from guards.shared.remedies import Risk
+
+
+class NotApplicable(Exception):
+    """Raised when the RolloutPermit does not have what the operator asks to skip."""
+
+
+@dataclass(frozen=True, slots=True)
+class Skip:
+    """The flags of one `gate skip` command."""
+
+    replacement: str
+    hooks_of: str = ""
+    """The machine whose hooks are dropped. If empty, the whole record is."""
+    since: str = ""
+    """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
+
+
+def record_of(gate: Gate, skip: Skip) -> Replacement:
+    """Return the stored record that the command is about. Raises NotApplicable."""
+    records = {each.name: each for each in gate.records.replacements}
+    if (record := records.get(skip.replacement)) is None:
+        raise NotApplicable(f"no replacement named {skip.replacement} is open (open: {few(records) or 'none'})")
+    if skip.since not in ("", record.since):
+        raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {skip.since}")
+    if skip.hooks_of and not record.owes_hooks(skip.hooks_of):
+        pending = few(each.machine for each in record.pending) or "none"
+        raise NotApplicable(f"{record} has no pending afterMachine hooks of {skip.hooks_of} (pending: {pending})")
+    return record
+
+
+def question(poll: Poll, record: Replacement, skip: Skip) -> str:
+    """Return what the operator must confirm, in the words of the remedy that offers it."""
+    if skip.hooks_of:
+        remedy = skipping_hooks(poll, record, skip.hooks_of)
+        rest = "No run repeats those hooks. Any soak time and checks still follow."
+    else:
+        remedy = only_closing(poll, record)
+        rest = "The next machine may then go as soon as its own checks, if it has any, pass."
+    loss = " This can lose data." if remedy.loss is Risk.DATA else ""
+    cluster = poll.snapshot.cluster
+    subject = f"Cluster {cluster.namespace}/{cluster.name}, replacement {record.name} since {record.since}"
+    return f"{subject}: {remedy.text}.\n{rest}{loss}"
+
+
+def skipped(gate: Gate, skip: Skip) -> Object:
+    """Return the RolloutPermit as `gate skip` writes it. Raises NotApplicable."""
+    name = record_of(gate, skip).name
+    entries = dict(mapping(dict(gate.stored), "status", "replacements"))
+    if skip.hooks_of:
+        # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
+        entry = {key: value for key, value in entries[name].items() if key != "availableAt"}
+        entries[name] = entry | {"pending": [e for e in items(entry, "pending") if e["machine"] != skip.hooks_of]}
+    else:
+        del entries[name]
+    return with_status(gate, {"replacements": entries})
