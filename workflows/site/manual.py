@@ -18,7 +18,7 @@ INTRODUCTION = """\
 
 Every key of `rollout.yaml`. Unknown keys are errors, except those that start with `x-`; snake case is accepted too.
 An exported pool must get `version`, `talosVersion` and `machineTemplate` from its own entry or from
-[`defaults`](#defaults). For a complete file, see [Your first upgrade](your-first-upgrade.md#2-add-storage-and-a-hook).
+[`defaults`](#defaults). For a complete file, see the [example](../rollout.yaml).
 """
 PARAMETERS = f"""\
 ## parameters

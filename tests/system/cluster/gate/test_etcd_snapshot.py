@@ -1,4 +1,4 @@
-"""The tutorial's hook takes an etcd snapshot with the real talosctl, in a run, from a machine's Talos API.
+"""The example hook takes an etcd snapshot with the real talosctl, in a run, from a machine's Talos API.
 
 The machines have no etcd, so one of them serves a snapshot of the management cluster's.
 """
