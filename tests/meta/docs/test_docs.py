@@ -1,9 +1,8 @@
-"""The docs are accurate: links resolve, commands parse, and every rule and exit code is explained."""
+"""The docs are accurate: commands parse, and every rule and exit code is explained. scripts/site checks the links."""
 
 import re
 import shlex
 from collections.abc import Iterator
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -17,7 +16,6 @@ ROOT = Path(__file__).parents[3]
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/*.md")), *sorted(ROOT.glob("ci/**/*.md"))]
 STUBS = [page for page in sorted(ROOT.glob("docs/*.md")) if page.read_text(encoding="utf-8").startswith("Moved to ")]
 MANUAL = [page for page in sorted(ROOT.glob("docs/*.md")) if page not in STUBS]
-FENCED = re.compile(r"^ *```.*?^ *```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(
     r"(?:python (?:-P )?-m workflows|(?:^ *|`|&& |run: )capi-rollout) ([a-z](?:\"[^\"\n]*\"|[^`#|&>\"\n])*)",
     re.MULTILINE,
@@ -25,28 +23,6 @@ COMMAND = re.compile(
 COMMANDS = typer.main.get_command(app).commands  # type: ignore[attr-defined]
 LONGEST = 6
 """The maximum number of lines that explain one rule, so that an on-call operator can read them quickly."""
-
-
-@cache
-def anchors(page: Path) -> frozenset[str]:
-    """Return the page's heading anchors as GitHub and Forgejo build them: lower case, no punctuation, hyphens for
-    spaces.
-    """
-    titles = re.findall(r"^#+ (.+)$", FENCED.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
-    return frozenset(re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles)
-
-
-def broken(page: Path) -> Iterator[str]:
-    for link in re.findall(r"\]\(([^)\s]+)\)", FENCED.sub("", page.read_text(encoding="utf-8"))):
-        path, _, anchor = link.partition("#")
-        target = page.parent / path if path else page
-        if "://" not in link and not (target.exists() and (not anchor or anchor in anchors(target))):
-            yield link
-
-
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_relative_links_and_anchors_resolve(page: Path) -> None:
-    assert list(broken(page)) == []
 
 
 def commands() -> Iterator[str]:

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.meta.docs.test_docs import MANUAL, ROOT, STUBS, anchors
+from ci.manual.dialect import FORGE, anchors
+from tests.meta.docs.test_docs import MANUAL, ROOT, STUBS
 
 SOURCES = ("guards/**/*.py", "workflows/**/*.py", "examples/**/*.py", "overlay/**/*.yaml", "*.json", "*.y*ml")
 RELEASED = {
@@ -30,7 +31,7 @@ def test_every_docs_link_that_the_tool_prints_leads_to_a_real_page_and_not_to_a_
 ) -> None:
     page = ROOT / "docs" / name
     assert page in MANUAL
-    assert not anchor or anchor in anchors(page)
+    assert not anchor or anchor in dict(anchors(FORGE.parse(page.read_text(encoding="utf-8")))).values()
 
 
 @pytest.mark.parametrize("name", RELEASED_PAGES)

@@ -1,0 +1,60 @@
+# The settings of Zensical, in the format of mkdocs.yml. Paths are those of the repository.
+site_name: CAPI Rollout Orchestrator
+docs_dir: pages
+use_directory_urls: false  # docs/install.md becomes docs/install.html
+extra_css: [manual.css]
+extra_javascript: [manual.js]
+
+theme:
+  font: false  # system fonts: the site loads nothing from other hosts
+  features: [navigation.sections, navigation.footer, content.code.copy, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default, toggle: {icon: lucide/moon, name: Dark mode}}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, toggle: {icon: lucide/sun, name: Light mode}}
+
+markdown_extensions:  # only what a forge renders too
+  - attr_list  # for the anchors that dialect.py adds
+  - tables
+  - sane_lists
+  - toc: {permalink: true, toc_depth: 3}
+  - pymdownx.highlight
+  - pymdownx.superfences
+
+nav:
+  - Start:
+      - Overview: README.md
+      - docs/install.md
+      - docs/your-first-upgrade.md
+      - docs/how-it-works.md
+      - Migrating: docs/migrating.md
+      - docs/safety.md
+      - docs/a-failed-rollout.md
+  - Guides:
+      - docs/checks.md
+      - docs/storage.md
+      - docs/hooks.md
+      - docs/python.md
+      - docs/scheduling.md
+      - docs/gitops.md
+      - docs/pull-requests.md
+      - docs/providers.md
+      - docs/alerts.md
+      - docs/troubleshooting.md
+      - docs/repair.md
+      - docs/stop-and-override.md
+  - Reference:
+      - docs/cli.md
+      - docs/configuration.md
+      - docs/rules.md
+      - docs/python-reference.md
+      - docs/special-cases.md
+      - docs/glossary.md
+      - docs/compatibility.md
+      - docs/tested-with.md
+  - Project:
+      - CHANGELOG.md
+      - SECURITY.md
+      - CONTRIBUTING.md
+      - docs/architecture.md
+      - docs/benchmarks.md
+      - Test cluster: ci/cluster/README.md
