@@ -15,7 +15,7 @@ from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import nodes_of, oldest_first, read_steps
 from guards.kube.argo.queue import Queued, waiting_since
-from guards.kube.argo.workflow import is_suspended, of_message, without_slot
+from guards.kube.argo.workflow import is_suspended, of_finished, of_message, without_slot
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.ports import Object
@@ -148,8 +148,9 @@ def unknown(why: str) -> Result:
 
 
 def _summary(workflow: Object) -> str:
-    summaries = [step.summary for step in read_steps(workflow) if step.summary]
-    return summaries[-1] if summaries else "the rollout is done"
+    """Return the status message of a run that has succeeded. Like the exit handler's, it covers every scope."""
+    result = of_finished(read_steps(workflow))
+    return result.sentence if result and result.sentence else "the rollout is done"
 
 
 def reports(workflow: Object) -> list[dict[str, Any]]:

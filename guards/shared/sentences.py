@@ -59,6 +59,11 @@ def failure(causes: Sequence[Cause], label: str = "", limit: int = UNLIMITED) ->
     return start + (text if any(cause.remedies for cause in causes) else f"{text.removesuffix('.')}.")
 
 
+def success(summaries: Iterable[str]) -> str:
+    """Return the status message of a run that succeeds, from those of its steps."""
+    return " · ".join(filter(None, summaries))
+
+
 def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
     """Return a finding as a text that can be wrapped, and the commands that it refers to, for lines of their own."""
     commands = tuple(dict.fromkeys(command for remedy in by_loss(cause.remedies) for command in remedy.commands))

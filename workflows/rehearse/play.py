@@ -14,6 +14,7 @@ from guards.exits import Exit
 from guards.kube.argo.suspensions import node_for
 from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import SCOPES, Parameters
+from guards.shared import sentences
 from guards.shared.text import did_you_mean, printable
 from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
@@ -147,12 +148,13 @@ def _round(world: Environment, parameters: Parameters, resumed: list[dict[str, A
     decision = str(result.decision or "")
     if result.exit != Exit.DONE or result.decision is not Decision.ROLL:
         return decision, result
-    for scope in SCOPES:
-        if parameters.covers(scope):
-            result = _step(str(scope), world, parameters, resumed)
-            if result.exit != Exit.DONE or result.suspension:
-                break
-    return decision, result
+    summaries = []
+    for scope in filter(parameters.covers, SCOPES):
+        result = _step(str(scope), world, parameters, resumed)
+        if result.exit != Exit.DONE or result.suspension:
+            return decision, result
+        summaries.append(result.sentence)
+    return decision, replace(result, sentence=sentences.success(summaries))
 
 
 def _step(verb: str, world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> Result:

@@ -17,6 +17,7 @@ from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import flag, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
+from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Remedy, inspection, rerun
@@ -179,27 +180,29 @@ def _of_steps(workflow: Object, parameters: Parameters) -> Result | None:
         return _stopped_while_waiting(parameters) if failed.name == WAIT and by_stop else result
     if not steps or any(step.phase not in _GOOD for step in steps):
         return None
-    if yielded := next((step for step in steps if step.decision == Decision.SUPERSEDED), None):
-        return Result(Exit.DONE, yielded.summary, Decision.SUPERSEDED)
-    if any(output(step.node, SUSPEND) for step in steps):
+    superseded = any(step.decision == Decision.SUPERSEDED for step in steps)
+    if not superseded and any(output(step.node, SUSPEND) for step in steps):
         return _stopped_while_waiting(parameters)
-    return _of_finished([step for step in steps if step.phase == "Succeeded"])
+    return of_finished(steps)
 
 
-def _of_finished(steps: list[Step]) -> Result | None:
+def of_finished(steps: list[Step]) -> Result | None:
     """Return the result of a run in which no step has failed, or None if steps are still missing.
 
     The `workers` step is not needed if a second `preflight`, after the `control-plane` step, finds the workers up to
     date.
     """
+    if yielded := next((step for step in steps if step.decision == Decision.SUPERSEDED), None):
+        return Result(Exit.DONE, yielded.summary, Decision.SUPERSEDED)
+    steps = [step for step in steps if step.phase == "Succeeded"]
     for index, step in enumerate(steps):
         if step.name == "preflight" and step.decision in _NOTHING_TO_DO:
             if index and step.decision == Decision.CONVERGED:
-                return Result(Exit.DONE, " · ".join(each.summary for each in steps[: index + 1]))
+                return Result(Exit.DONE, sentences.success(each.summary for each in steps[: index + 1]))
             return Result(Exit.DONE, step.summary, Decision(step.decision))
     if not steps or steps[-1].name == "preflight":
         return None
-    return Result(Exit.DONE, " · ".join(step.summary for step in steps if step.summary and step.name != "preflight"))
+    return Result(Exit.DONE, sentences.success(step.summary for step in steps if step.name != "preflight"))
 
 
 def _stopped_while_waiting(parameters: Parameters) -> Result:
