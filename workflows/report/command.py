@@ -18,6 +18,7 @@ from workflows.terminal.program import as_typed
 EXAMPLES = """\b
 examples:
   capi-rollout report                          the latest finished run
+  capi-rollout report --all                    with every event of the run
   capi-rollout report -o html > report.html    a standalone page with a timeline
   capi-rollout report capi-lab-x7k2p -o markdown
 """
@@ -38,12 +39,16 @@ def report(
         str | None, typer.Argument(metavar="RUN", help="Workflow name. [default: the latest finished run]")
     ] = None,
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TEXT,
+    everything: Annotated[
+        bool, typer.Option("--all", help="Also list every permit, hold and remedy. JSON always has every event.")
+    ] = False,
 ) -> None:
     """Summarize a finished run: which machines were replaced, when, and what caused delays."""
     from workflows.report.compose import compose
+    from workflows.report.markdown import markdown
     from workflows.report.page import page
     from workflows.report.remains import NothingLeft, remains
-    from workflows.report.text import lines, markdown
+    from workflows.report.text import lines
 
     where = which.target()
     with which.connected() as client:
@@ -54,7 +59,7 @@ def report(
     if output is Form.JSON:
         return emit(found.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
     if output is Form.HTML:
-        return typer.echo(page(found), nl=False)
+        return typer.echo(page(found, everything=everything), nl=False)
     if output is Form.MARKDOWN:
-        return typer.echo("\n".join(markdown(found)))
-    return typer.echo(as_typed("\n".join(lines(found, columns()))))
+        return typer.echo("\n".join(markdown(found, everything=everything)))
+    return typer.echo(as_typed("\n".join(lines(found, columns(), everything=everything))))

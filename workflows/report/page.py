@@ -1,40 +1,52 @@
 """Rendering of a Report as one HTML page, without external resources or scripts and with all external text escaped."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 from html import escape
 from statistics import median
 
 from workflows.live.screen import about
-from workflows.report.drawing import CLASSES, drawing
-from workflows.report.record import Line, Mark, Report
+from workflows.report import summary
+from workflows.report.drawing import drawing
+from workflows.report.record import Line, Mark, Report, Slot
 from workflows.report.style import STYLE
-from workflows.report.text import HEADING, cells, clock, mark, outcome, sentence_and_brake, started
 
 POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 """The page's Content-Security-Policy, which stops the browser from running or loading anything."""
 
 
-def page(report: Report) -> str:
+def page(report: Report, *, everything: bool = False) -> str:
+    """Return the page. It always has the list of every event, which `everything` unfolds."""
+    slots = summary.machines(report, everything=everything)
+    body = [
+        *_head(report, everything=everything),
+        *_timeline(report, slots),
+        *_notices(report),
+        *_machines(slots),
+        *_events(summary.events(report), unfolded=everything),
+        *_log(report.log),
+    ]
     title = f"{report.namespace}/{report.cluster}: {report.run.name}"
     return (
         f'<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'
         f'<meta http-equiv="Content-Security-Policy" content="{POLICY}">\n'
         f'<meta name="viewport" content="width=device-width, initial-scale=1">\n'
         f"<title>{escape(title)}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n"
-        + "\n".join([*_head(report), *_timeline(report), *_marks(report), *_machines(report), *_log(report.log)])
+        + "\n".join(body)
         + "\n</body>\n</html>\n"
     )
 
 
-def _head(report: Report) -> Iterator[str]:
-    sentence, brake = sentence_and_brake(report)
+def _head(report: Report, *, everything: bool) -> Iterator[str]:
+    kind = "outcome" if report.run.exit == 0 else "outcome bad"
     yield f"<h1>{escape(report.namespace)}/{escape(report.cluster)}</h1>"
-    yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(started(report))}</p>'
-    yield f'<p class="outcome{" bad" * (report.run.exit != 0)}">{mark(report)} {escape(outcome(report))}</p>'
-    yield f"<p>{escape(sentence)}</p>"
-    if brake:
-        yield f"<pre>{escape(chr(10).join(brake))}</pre>"
+    yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(summary.started(report))}</p>'
+    yield f'<p class="{kind}">{summary.mark(report)} {escape(summary.outcome(report))}</p>'
+    yield f"<p>{escape(summary.verdict(report))}</p>"
+    for each in summary.advice(report, everything=everything):
+        yield f'<p class="advice">{escape(each.sentence)}</p>'
+        if each.commands:
+            yield _commands(each.commands)
     yield f'<dl class="facts">{"".join(_fact(*fact) for fact in _facts(report))}</dl>'
 
 
@@ -53,37 +65,56 @@ def _facts(report: Report) -> Iterator[tuple[str, str]]:
         yield "Median downtime", about(timedelta(seconds=median(down)))
 
 
-def _timeline(report: Report) -> Iterator[str]:
-    if not report.slots:
-        return
-    legend = "".join(f'<span><i class="{kind}"></i>{escape(state)}</span>' for state, kind in CLASSES.items())
-    yield "<h2>Timeline</h2>"
-    yield f"<figure>{drawing(report)}<figcaption>{legend}<span>Times are UTC</span></figcaption></figure>"
+def _timeline(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
+    waits = summary.waits(report)
+    if slots:
+        yield "<h2>Timeline</h2>"
+        yield drawing(report, slots, waits)
+    if waits:
+        yield "<h2>Waits that cost time</h2>"
+        yield _list((about(each.time), each.text) for each in waits)
 
 
-def _marks(report: Report) -> Iterator[str]:
-    if report.marks or report.missing:
-        yield "<h2>Events</h2>"
-        yield f"<ol>{''.join(_mark(*each) for each in enumerate(report.marks, 1))}</ol>"
+def _notices(report: Report) -> Iterator[str]:
+    notices = summary.notices(report)
+    if notices or report.missing:
+        yield "<h2>Notices</h2>"
+        yield _list((summary.clock(each.at), each.what) for each in notices)
         yield from (f'<p class="quiet">Missing data: {escape(each)}</p>' for each in report.missing)
 
 
-def _mark(number: int, each: Mark) -> str:
-    kind = ' class="bad"' if each.grave else ""
-    return f'<li{kind}><b>{number}</b><span class="quiet">{clock(each.at)}</span><span>{escape(each.what)}</span></li>'
+def _machines(slots: Sequence[Slot]) -> Iterator[str]:
+    if not slots:
+        return
+    names = [each.capitalize() for each in summary.HEADING]
+    yield f"<h2>Machines</h2>\n<table><thead><tr>{''.join(f'<th>{name}</th>' for name in names)}</tr></thead>"
+    for slot in slots:
+        cells = zip(names, summary.cells(slot), strict=True)
+        yield "<tr>" + "".join(f'<td data-heading="{name}">{escape(text)}</td>' for name, text in cells) + "</tr>"
+    yield "</table>"
 
 
-def _machines(report: Report) -> Iterator[str]:
-    if report.slots:
-        heading = _row("th", tuple(map(str.capitalize, HEADING)))
-        rows = "".join(_row("td", cells(report, slot)) for slot in report.slots)
-        yield f'<h2>Machines</h2>\n<div class="scroll"><table><thead>{heading}</thead>{rows}</table></div>'
-
-
-def _row(cell: str, texts: tuple[str, ...]) -> str:
-    return f"<tr>{''.join(f'<{cell}>{escape(text)}</{cell}>' for text in texts)}</tr>"
+def _events(events: Sequence[Mark], *, unfolded: bool) -> Iterator[str]:
+    if events:
+        yield f"<details{' open' if unfolded else ''}><summary>All events ({len(events)})</summary>"
+        yield _list((summary.clock(each.at), each.what) for each in events) + "</details>"
 
 
 def _log(lines: tuple[Line, ...]) -> Iterator[str]:
     rows = (f"{line.at:%H:%M:%S}  {line.text}" if line.at else line.text for line in lines)
-    yield f"<details><summary>Step messages</summary><pre>{escape(chr(10).join(rows))}</pre></details>"
+    yield f"<details><summary>Step messages</summary>{_preformatted(rows)}</details>"
+
+
+def _list(items: Iterable[tuple[str, str]]) -> str:
+    rows = (f'<li><span class="quiet">{lead}</span><span>{escape(text)}</span></li>' for lead, text in items)
+    return f"<ul>{''.join(rows)}</ul>"
+
+
+def _commands(commands: Iterable[str]) -> str:
+    """Return commands that a narrow page wraps between their words, and not after the hyphens of a flag."""
+    rows = (" ".join(f"<span>{escape(word)}</span>" for word in command.split(" ")) for command in commands)
+    return f"<pre>{chr(10).join(rows)}</pre>"
+
+
+def _preformatted(lines: Iterable[str]) -> str:
+    return f"<pre>{escape(chr(10).join(lines))}</pre>"

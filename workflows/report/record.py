@@ -5,7 +5,10 @@ Its times come from the run's own log.
 
 from datetime import datetime, timedelta
 
+from pydantic import Field
+
 from guards.core.history import State
+from guards.core.verdict import Finding
 from workflows.live.base_document import Document
 from workflows.live.document import RunStatus
 
@@ -86,6 +89,20 @@ class Mark(Document):
     """True if this timeline event is a failure that ended a Workflow step."""
 
 
+class Delay(Document):
+    """A period of the run in which no machine was being replaced, and what the run waited for."""
+
+    since: datetime
+    until: datetime
+    rule: str
+    """The ID of the rule that held the rollout, as in docs/rules.md. Empty if none."""
+    what: str
+
+    @property
+    def time(self) -> timedelta:
+        return self.until - self.since
+
+
 class Permit(Document):
     """A permit that enforce mode granted or revoked."""
 
@@ -151,6 +168,12 @@ class Report(Document):
     """The steps' log, for display only. Nothing else in the report is derived from it."""
     permits: tuple[Permit, ...] = ()
     replacements: tuple[Replacement, ...] = ()
+    delays: tuple[Delay, ...] = ()
+    """The waits that cost time, oldest first."""
+    causes: tuple[Finding, ...] = Field(default=(), exclude=True)
+    """The findings for which the run failed, with their remedies. In JSON they are part of `run.reason`."""
+    label: str = Field(default="", exclude=True)
+    """The kind of failure, such as `refused`. Often empty."""
 
     @property
     def replaced(self) -> int | None:

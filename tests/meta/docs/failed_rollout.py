@@ -7,40 +7,26 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
 from dataclasses import replace
-from functools import partial
 from io import StringIO
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from unittest.mock import patch
 
 from guards.core.rollout.messages.notifications import Message
-from guards.output.journal import Journal
 from guards.parameters import Notify
 from guards.runner.receivers import request
 from guards.simulator.timing import METAL
 from tests.rollouts.repair.outage import PLAIN
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.driver import World
+from tests.support.status.enforced import KeepsOutputs
 from workflows.terminal.layout import wrapped
 
 WIDTH = 110
 POOL = "workers"
 
 
-class Run(Workflow):
-    """A run whose pods keep their times and all their outputs in the Workflow, where `report` reads them."""
-
-    def step(self, verb: str):
-        key = str(len(self.nodes))
-        with TemporaryDirectory() as folder:
-            with patch("tests.support.rollouts.harness.Journal", partial(Journal, outputs=Path(folder))):
-                result = super().step(verb)
-            written = [
-                {"name": each.name, "value": each.read_text(encoding="utf-8")} for each in Path(folder).iterdir()
-            ]
-        self.nodes[key] |= {"outputs": {"parameters": written}, "finishedAt": f"{self.cluster.now():%FT%TZ}"}
-        return result
+class Run(KeepsOutputs, Workflow):
+    """A Workflow that `report` can read."""
 
 
 class Homelab(World):

@@ -129,6 +129,7 @@ def test_report_renders_a_finished_run_as_text_html_and_json(on: Type, cluster: 
         cluster.ends("capi-homelab-x7k2p")
         cluster.person.advance(90)
     assert on("report").stdout.splitlines()[1].startswith("✔ exit code 0 after")
+    assert on("report", "--all").exit_code == 0
     assert on("report", "capi-homelab-x7k2p", "-o", "html").stdout.startswith("<!doctype html>")
     assert json.loads(on("report", "-o", "json").stdout)["run"]["sentence"] == "all done"
 

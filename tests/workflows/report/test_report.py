@@ -5,7 +5,6 @@ Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/workflows/report
 
 import os
 import re
-import xml.etree.ElementTree as ET
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -23,11 +22,12 @@ from guards.kube.errors import Forbidden
 from tests.support.status.ended import ended
 from tests.support.status.world import RUN, Person, node, put, reader, run, world
 from workflows.report.compose import compose
+from workflows.report.markdown import markdown
 from workflows.report.page import page
 from workflows.report.record import Report, Slot
 from workflows.report.remains import NothingLeft, Remains, remains
 from workflows.report.slots import slots
-from workflows.report.text import lines, markdown
+from workflows.report.text import lines
 
 GOLDEN = Path(__file__).parent / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
@@ -182,8 +182,7 @@ def test_untrusted_text_is_escaped_in_html_report() -> None:
     assert "script" not in tags.found
     assert text.count("&lt;script&gt;") >= 8
     assert not [name for name, _ in tags.attributes if name.startswith("on") or name in ("src", "href")]
-    drawing = ET.fromstring(re.findall(r"<svg.*?</svg>", text, re.DOTALL)[0])
-    assert NASTY in "".join(drawing.itertext())
+    assert any(NASTY in (value or "") for name, value in tags.attributes if name == "title")
 
 
 def test_untrusted_text_is_escaped_in_markdown_report() -> None:
@@ -196,5 +195,6 @@ def test_untrusted_text_is_escaped_in_markdown_report() -> None:
 def test_html_timeline_draws_a_visible_bar_for_a_machine_that_went_down_at_the_very_end() -> None:
     last = slots([MachineChanged(NOON, "w-1", State.DOWN, "workers")], NOON)
     text = page(hostile().model_copy(update={"slots": last}))
-    assert re.search(r'<rect class="down" [^>]* width="8.0"', text)
+    assert '<i class="down" style="left:100.0%;width:0.00%"' in text
+    assert ".track i.down { min-width: 8px; }" in text
     assert "<thead>" in text, "the heading of the table is on each printed page"

@@ -77,7 +77,7 @@ def test_max_concurrent_clusters_limit_counts_only_runs_that_are_actively_rollin
         management.patch("clusters", CLUSTER, {"spec": {"paused": True}}, second.namespace)
         management.patch("workflows", holder.name, {"spec": {"shutdown": "Terminate"}}, site.namespace)
         assert (site.exit_of(refused), nodes(refused, "workers"), second.seen.grants) == (3, [], []), refused.message
-        assert "maxConcurrentClusters" in site.cli(second, "report", refused.name)
+        assert "maxConcurrentClusters" in site.cli(second, "report", refused.name, "--all")
         slow_wipe(first, on=False)
         management.patch("clusters", CLUSTER, {"spec": {"paused": False}}, second.namespace)
 

@@ -1,0 +1,109 @@
+"""By default a report has the machines, the waits that cost time and one failure, in 30 lines for six machines.
+
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest --thorough tests/workflows/report/test_brevity.py
+"""
+
+import json
+from datetime import timedelta
+
+import pytest
+from typer.testing import CliRunner
+
+from guards.core.verdict import remedies_in
+from guards.kube.argo.event_output import output
+from guards.runner.follower import reports
+from tests.support.hooks.argo import AFTER, BEFORE
+from tests.support.rollouts.lab import canary
+from tests.support.status.ended import report
+from tests.support.status.enforced import finished, homelab
+from tests.workflows.report.test_report import GOLDEN, UPDATE
+from tests.workflows.status.test_earlier_releases import recorded
+from workflows.cli import app
+from workflows.report.page import page
+from workflows.report.record import Mark, Report
+from workflows.report.summary import waits
+from workflows.report.text import lines
+
+BOTH_SCOPES = (
+    "control-plane: all 3 machines are up to date, available and stable · "
+    "workers: all 3 machines are up to date, available and stable"
+)
+
+
+@pytest.fixture(scope="module")
+def healthy() -> Report:
+    lab = homelab({})
+    lab.nudges = False
+    return report(finished(lab))
+
+
+@pytest.fixture(scope="module")
+def failed_hook() -> Report:
+    lab = homelab()
+    lab.fail(AFTER, "w-3")
+    return report(finished(lab))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", ["healthy", "failed_hook"])
+def test_report_of_six_machines_matches_golden_file_and_has_at_most_30_lines(
+    name: str, request: pytest.FixtureRequest
+) -> None:
+    found = request.getfixturevalue(name)
+    text, path = "\n".join([*lines(found), ""]), GOLDEN / f"enforced-{name.replace('_', '-')}.txt"
+    if UPDATE:
+        path.write_text(text, encoding="utf-8")
+    assert text == path.read_text(encoding="utf-8")
+    assert len(found.slots) == 6
+    assert max(len(list(lines(found, width))) for width in (80, 100, 200)) <= 30
+
+
+@pytest.mark.thorough
+def test_verdict_covers_every_scope(healthy: Report) -> None:
+    assert (healthy.run.sentence, healthy.replaced) == (BOTH_SCOPES, 6)
+
+
+def test_verdict_of_an_earlier_release_is_the_one_that_its_exit_handler_wrote() -> None:
+    workflow = recorded("86dd1b7", "late-start")["workflow"]
+    assert report(workflow).run.sentence == output(reports(workflow)[-1], "summary") == BOTH_SCOPES
+
+
+@pytest.mark.thorough
+def test_verdict_of_a_rehearsal_covers_every_scope() -> None:
+    result = CliRunner().invoke(app, ["rehearse", "healthy", "-o", "json"])
+    assert json.loads(result.stdout)["sentence"] == BOTH_SCOPES
+
+
+@pytest.mark.thorough
+def test_everything_has_each_event_and_each_remedy(failed_hook: Report) -> None:
+    text = " ".join(" ".join(lines(failed_hook, everything=True)).split())
+    commands = [command for remedy in remedies_in(failed_hook.causes) for command in remedy.commands]
+    events = [mark.what for mark in failed_hook.marks if not mark.grave]
+    assert len(commands) > 2
+    assert len(events) > 30
+    assert [each for each in (*commands, *events) if each not in text] == []
+    assert "<details open>" in page(failed_hook, everything=True)
+    assert "<details open>" not in page(failed_hook)
+
+
+@pytest.mark.thorough
+def test_notices_beyond_the_limit_are_counted(healthy: Report) -> None:
+    acts = tuple(Mark(at=healthy.began_at, what=f"reboot of w-{number}", rule="act") for number in range(40))
+    found = list(lines(healthy.model_copy(update={"marks": acts})))
+    shown = sum("reboot of" in line for line in found)
+    assert (len(found), found[-1]) == (30, f"{41 - shown} more events: add --all")
+
+
+@pytest.mark.thorough
+def test_a_removal_without_a_permit_is_shown_although_it_cost_no_time(healthy: Report) -> None:
+    mark = Mark(at=healthy.began_at, what="w-1 is being removed without a permit [unpermitted]", rule="unpermitted")
+    assert f"00:00  {mark.what}" in lines(healthy.model_copy(update={"marks": (*healthy.marks, mark)}))
+
+
+@pytest.mark.thorough
+def test_soak_times_and_slow_hooks_are_summed_apart() -> None:
+    lab = homelab()
+    lab.seconds_of[BEFORE] = 150
+    found = waits(report(finished(lab, **canary(soak="5m"))))
+    totals = [(each.delays[0].rule, len(each.delays), each.time // timedelta(minutes=1)) for each in found]
+    assert totals == [("soak", 6, 30), ("hook", 6, 15)]

@@ -1,0 +1,170 @@
+"""What a Report shows, and in which words. The text, Markdown and HTML forms only lay it out.
+
+`everything` is the flag `--all`.
+"""
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from guards.core.history import State
+from guards.core.wording import plural
+from guards.shared import sentences
+from guards.shared.cli_hints import cli_hint
+from guards.shared.durations import format_duration
+from guards.shared.hooks import Phase
+from guards.shared.remedies import Risk
+from guards.shared.rules import traits
+from guards.shared.text import clauses, printable
+from workflows.live.screen import about, starter
+from workflows.report.record import Delay, Mark, Report, Slot
+
+HEADING = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
+LIMIT = 2_000
+"""The most characters of one message."""
+UNUSUAL = ("act", "G4", "G6")
+"""The rules whose findings are shown even if they cost no time, besides those that warn."""
+
+
+class Advice(NamedTuple):
+    text: str
+    commands: tuple[str, ...]
+
+    @property
+    def sentence(self) -> str:
+        return f"{self.text[:1].upper()}{self.text[1:]}{':' if self.commands else '.'}"
+
+
+class Wait(NamedTuple):
+    """The delays that one rule caused."""
+
+    delays: tuple[Delay, ...]
+
+    @property
+    def time(self) -> timedelta:
+        return sum((each.time for each in self.delays), timedelta(0))
+
+    @property
+    def text(self) -> str:
+        """The reason of the longest delay, with its time."""
+        longest = max(self.delays, key=lambda each: each.time)
+        times = f"in {len(self.delays)} waits, the longest " if len(self.delays) > 1 else ""
+        rule = f" [{longest.rule}]" if longest.rule else ""
+        return f"{times}from {clock(longest.since)}: {printable(longest.what, 300)}{rule}"
+
+
+def mark(report: Report) -> str:
+    return "✔" if report.run.exit == 0 else "✖"
+
+
+def outcome(report: Report) -> str:
+    return f"exit code {report.run.exit} after {about(report.ended_at - report.began_at)}"
+
+
+def verdict(report: Report) -> str:
+    """Return the run's final status message without its advice."""
+    if not report.causes:
+        return printable(report.run.reason, LIMIT)
+    causes = "; ".join(printable(sentences.cited(each), LIMIT) for each in report.causes)
+    return f"{report.label}: {causes}" if report.label else causes
+
+
+def advice(report: Report, *, everything: bool) -> Iterator[Advice]:
+    """Yield what the run advised when it failed. Remedies that can lose something are left to `explain`, which checks
+    that they still apply.
+    """
+    if report.run.commands:
+        yield Advice("to pause the rollout", _safe(report.run.commands))
+    risky = False
+    for words, remedy in sentences.introduced([each.remedies for each in report.causes]):
+        if remedy.loss is not Risk.NOTHING and not everything:
+            risky = True
+            continue
+        for index, (text, commands) in enumerate(sentences.instructions(remedy)):
+            yield Advice(printable(text if index else words + text, LIMIT), _safe(commands))
+    if risky:
+        explain = cli_hint("explain", report.cluster, report.namespace)
+        yield Advice("for the remedies that skip a safeguard or can lose data", _safe((explain,)))
+
+
+def _safe(commands: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(printable(command, sentences.UNLIMITED) for command in commands)
+
+
+def machines(report: Report, *, everything: bool) -> tuple[Slot, ...]:
+    """Return the rows of the table. A machine that was only out of sight during an outage has none by default."""
+    return tuple(
+        slot for slot in report.slots if everything or any(span.state is not State.UNSEEN for span in slot.away)
+    )
+
+
+def waits(report: Report) -> list[Wait]:
+    """Return the waits that cost time, the most costly first."""
+    by_rule: dict[str, list[Delay]] = {}
+    for each in report.delays:
+        by_rule.setdefault(each.rule or each.what, []).append(each)
+    return sorted((Wait(tuple(each)) for each in by_rule.values()), key=lambda wait: -wait.time)
+
+
+def events(report: Report) -> tuple[Mark, ...]:
+    """Return every event, except the failures of steps: the verdict has the one that ended the run."""
+    return tuple(each for each in report.marks if not each.grave)
+
+
+def notices(report: Report) -> list[Mark]:
+    """Return the events that an operator must not miss, although they may have cost no time.
+
+    These are each remediation action, the first finding of each rule that warns, and the unfinished replacements. What
+    the verdict or a wait already cites is left out.
+    """
+    cited = {each.rule for each in report.causes} | {each.rule for each in report.delays}
+    found = []
+    for each in events(report):
+        if each.rule == "act":
+            found.append(each)
+        elif each.rule not in cited and (each.rule in UNUSUAL or traits(each.rule).warns):
+            cited.add(each.rule)
+            found.append(each.model_copy(update={"what": _gist(each)}))
+    left_open = [each.name for each in report.replacements if each.left_open]
+    # The failure of an afterMachine hook names the replacement that it leaves open.
+    if len(left_open) > sum(each.key == Phase.AFTER_MACHINE for each in report.causes):
+        found.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
+    return found
+
+
+def _gist(event: Mark) -> str:
+    first, *advised = clauses(event.what)
+    return f"{first} [{event.rule}]" if advised else first
+
+
+def started(report: Report) -> str:
+    return f"scope {report.run.scope}, started by {starter(report.run)}"
+
+
+def when(report: Report) -> str:
+    """Return a line with the run's start and end, its time in the queue and its machine counts."""
+    queued = report.began_at - report.run.created_at
+    count, updated = report.replaced, report.run.updated
+    parts = [
+        f"{report.began_at:%Y-%m-%d %H:%M} to {clock(report.ended_at)} UTC",
+        f"queued for {about(queued)}" if queued > timedelta(minutes=1) else "",
+        "" if count is None else f"{plural(count, 'machine')} replaced",
+        f"{updated} updated in place" if updated else "",
+    ]
+    return ", ".join(filter(None, parts))
+
+
+def clock(instant: datetime) -> str:
+    return f"{instant:%H:%M}"
+
+
+def cells(slot: Slot) -> tuple[str, ...]:
+    longest = max(slot.away, key=lambda span: span.time)
+    return (
+        slot.was or "unknown",
+        slot.now if slot.now != slot.was else "",
+        clock(slot.away[0].since),
+        clock(slot.spans[-1].since) if slot.is_ready else f"{slot.spans[-1].state} at the end",
+        about(slot.down),
+        f"{printable(longest.waits_for or longest.state, 50)}, {format_duration(longest.time)}",
+    )
