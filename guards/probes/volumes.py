@@ -16,7 +16,7 @@ from guards.kube.fields import annotation
 from guards.probes.context import SECONDS, Context
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.remedies import safe
+from guards.shared.remedies import in_workload_cluster, safe
 from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
@@ -100,8 +100,9 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
         for each in (each for each in found if each.node == machine.node):
             if each.only_blocks_drain and not drains_without_limit(context, machine):
                 continue
+            remedies = tuple(in_workload_cluster(one) if one.commands else one for one in each.remedies)
             yield Outcome(
-                each.rule, Status.FAILED, pool.reference, each.name, each.text, machine.name, remedies=each.remedies
+                each.rule, Status.FAILED, pool.reference, each.name, each.text, machine.name, remedies=remedies
             )
 
 

@@ -1,7 +1,7 @@
 """Advice as data: what an operator can do about a finding, and what that can lose."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 
@@ -102,6 +102,14 @@ def several(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) 
     """Return a remedy that loses nothing, and takes all of these commands. There must be at least one."""
     *first, last = commands
     return Remedy(text, last, Risk.NOTHING, tuple(Step(text, command) for command in first), purpose)
+
+
+def in_workload_cluster(remedy: Remedy) -> Remedy:
+    """Return the remedy with the cluster that it is for. All other commands are for the management cluster."""
+    if remedy.first:
+        first, *others = remedy.first
+        return replace(remedy, first=(replace(first, text=f"in the workload cluster, {first.text}"), *others))
+    return replace(remedy, text=f"in the workload cluster, {remedy.text}")
 
 
 def by_loss(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:

@@ -4,7 +4,7 @@ import base64
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -21,7 +21,7 @@ from guards.output.journal import OUTPUTS, TERMINATION_LOG
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import ENTRY, SKIP, VALUES, Phase
 from guards.shared.refusal import OUTPUT, Refusal, encode_refusal
-from guards.shared.remedies import Remedy
+from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import ACCESS, TRIAL, Entry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
@@ -68,7 +68,9 @@ class Pod:
             self._fail(refusal.cause if apart else str(refusal))
             self._output(refusal.command if apart else "")
             if refusal.remedies:
-                self._output(encode_refusal(Refusal(refusal.cause, tuple(map(_located, refusal.remedies)))), OUTPUT)
+                self._output(
+                    encode_refusal(Refusal(refusal.cause, tuple(map(in_workload_cluster, refusal.remedies)))), OUTPUT
+                )
             if values.get(SKIP):
                 _say(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
             return Exit.REFUSED
@@ -125,14 +127,6 @@ class Pod:
         _say(text)
         with suppress(OSError):  # the exit code still reports the failure
             self.termination_log.write_text(printable(text, LONGEST_MESSAGE))
-
-
-def _located(remedy: Remedy) -> Remedy:
-    """The run shows the remedy beside its own, whose commands are for the management cluster."""
-    if remedy.first:
-        first, *others = remedy.first
-        return replace(remedy, first=(replace(first, text=f"in the workload cluster, {first.text}"), *others))
-    return replace(remedy, text=f"in the workload cluster, {remedy.text}")
 
 
 def _say(text: str) -> None:

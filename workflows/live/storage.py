@@ -6,6 +6,7 @@ from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Unusable
 from guards.checks.session import WorkloadCluster
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
+from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import Entry, parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS
@@ -42,7 +43,7 @@ def _warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",
-        remedies=(missing[0].look,),
+        remedies=(in_workload_cluster(missing[0].look),),
         avoid=("Do not remove or reboot another machine with data until the copies are back.",),
         details=(*(each.text for each in missing[:MOST]), *more),
     )

@@ -7,7 +7,7 @@ from itertools import combinations
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import Outcome, Status
 from guards.shared.labels import Selector
-from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.remedies import Remedy, in_workload_cluster, inspection, safe
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
 _FINISHED = ("Succeeded", "Failed")
@@ -142,7 +142,8 @@ def _refusal(budget: Budget, pods: Sequence[Pod]) -> Obstacle | None:
     None if it would allow one.
     """
     name = str(budget)
-    describe = inspection(f"check {name}", f"kubectl -n {budget.namespace} describe pdb {budget.name}")
+    command = f"kubectl -n {budget.namespace} describe pdb {budget.name}"
+    describe = in_workload_cluster(inspection(f"check {name}", command))
     if _allows_now(budget):
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was

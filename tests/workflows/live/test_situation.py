@@ -115,14 +115,16 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
     assert commands == ("kubectl -n default describe cluster homelab",)
 
 
-def test_old_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_start() -> None:
-    simulation = world("healthy")
+@pytest.mark.parametrize("scenario", ["healthy", "converged"], ids=["outdated", "up to date"])
+def test_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_start(scenario: str) -> None:
+    simulation = world(scenario)
     faults.power_loss(simulation, f"{WORKERS}-3")
     simulation.advance(600)
     now = reader(simulation).poll()
     pace = Pace(turn=timedelta(minutes=2), starting=timedelta(minutes=1), machines=3)
     paces = {str(pool): pace for pool in now.poll.pools}
-    found = insights(replace(now, ledger=replace(now.ledger, paces=paces)))
-    assert [each.what.partition(":")[0] for each in found if each.machine == f"{WORKERS}-3"] == [
+    now = replace(now, ledger=replace(now.ledger, paces=paces))
+    assert f"{WORKERS}-3 is slow" not in explanation(now).text
+    assert [each.what.partition(":")[0] for each in insights(now) if each.machine == f"{WORKERS}-3"] == [
         f"{WORKERS}-3 is not Ready"
     ]
