@@ -12,6 +12,7 @@ from guards.kube.ports import Object
 from guards.parameters import VerdictParameters
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL, PREFIX, names_in_call
+from guards.shared.log_tail import one_line
 from guards.shared.text import printable
 from guards.shared.trials import LABEL, TRY, Method, Trial, parse_trials
 
@@ -60,13 +61,15 @@ def _row(trial: Trial, node: Object, parameters: VerdictParameters, now: datetim
 
 def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple[str, str]:
     """Return the cause of a failed trial, and the next command."""
-    message, kubectl = printable(text(node, "message"), 1_200), f"kubectl -n {parameters.workflow_namespace}"
+    message, kubectl = printable(one_line(text(node, "message")), 1_200), f"kubectl -n {parameters.workflow_namespace}"
     pod = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{LABEL}={trial.name}"
     said, logs = _EXIT.match(message), f"{kubectl} logs {pod} -c main --tail=-1"
     if said and trial.method is Method.IMPORTS:
         return f"{said[1]}; give the hook an image that has it", EXPORT
     if said and trial.method is Method.STORAGE:
         return said[1], output(node, "result") or logs
+    if said and trial.method is Method.CALLED:  # the hook's own words say nothing about its pod
+        return f"{_PASSED[trial.method]}, and failed: {message}", logs
     if "is forbidden" in message:  # there is no pod to describe
         cause = CANNOT_START + message.partition("is forbidden: ")[2]
         return cause, f"{kubectl} get serviceaccounts" if "service account" in cause else EXPORT

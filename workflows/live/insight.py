@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, TypeAdapter, model_validator
 
+from guards.core.gate.conditions.checks import ROUTINE
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
 from guards.shared import sentences
@@ -81,6 +82,12 @@ class Insight(BaseModel):
     """What `explain` advises against."""
     details: tuple[str, ...] | None = Field(default=None, exclude=True)
     """The lines that `explain` prints instead of `what`."""
+    cause: str = Field(default="", exclude=True)
+    """`what` without its advice. Empty if it has none."""
+    key: str = Field(default="", exclude=True)
+    """What tells it from the rule's other notices while its text changes. Empty if its headline does."""
+    routine: bool = Field(default=False, exclude=True)
+    """Whether it is a wait that a run resolves by itself, such as for a hook or for a check's first result."""
 
     @model_validator(mode="before")
     @classmethod
@@ -101,6 +108,7 @@ def notice(level: Level, finding: Finding, **more: Any) -> Insight:
     what, commands = sentences.referring(finding)
     cause = f"{finding.machine} {finding.text}" if finding.machine else whole(finding)
     fields = {"what": what, "commands": commands, "headline": cause, "details": tuple(clauses(cause)), **more}
+    fields |= {"cause": cause, "key": f"{finding.subject} {finding.key}", "routine": finding.key == ROUTINE}
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 

@@ -12,7 +12,7 @@ from guards.kube.argo.history import replaced, updated
 from guards.kube.argo.mutex import awaited_holder
 from guards.kube.argo.nodes import STEPS, nodes_by_id, nodes_of, read_steps
 from guards.kube.argo.queue import waiting_since
-from guards.kube.argo.rounds import PHASES
+from guards.kube.argo.rounds import PHASES, first_failed_hook
 from guards.kube.argo.workflow import is_suspended
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
@@ -92,6 +92,8 @@ class Run:
     """When the run's last step ended, or else began. None if it has no step."""
     behind: str = ""
     """The Workflow that holds the mutex for which this run waits, as NAMESPACE/NAME. Empty if it does not wait."""
+    failed_hook: tuple[str, str] | None = None
+    """The hook that failed, and the ID of its pod's Argo node. None unless the run has failed."""
 
     @property
     def live(self) -> bool:
@@ -152,6 +154,7 @@ def read_run(workflow: Object) -> Run:
         approved=frozenset() if result else suspensions.approved(workflow),
         judged_at=max(filter(None, (instant(each.node, key) for each in steps for key in _TIMES)), default=None),
         behind=awaited_holder(workflow, given.get("clusterNamespace", ""), given.get("clusterName", "")),
+        failed_hook=first_failed_hook(nodes_by_id(workflow)) if result and result.exit else None,
     )
 
 

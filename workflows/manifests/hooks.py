@@ -288,6 +288,9 @@ def _with_policy(hook: Hook, template: Manifest) -> Manifest:
     if "securityContext" not in template:  # which would replace the Workflow's
         for container in containers_of(template):
             container.setdefault("securityContext", container_context())
+    if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
+        for container in containers_of(template):
+            container["terminationMessagePolicy"] = "FallbackToLogsOnError"
     pins = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
     return pins | {key: value for key, value in template.items() if value != {} and key != "daemon"} | limits
 

@@ -157,6 +157,12 @@ class Hook(Part):
     """Number of times to retry the hook after a failure, a timeout or a lost pod."""
     drill: bool = False
     """Let a drill call the hook. It must take the value `dry_run`, and change nothing unless that is empty."""
+    log_in_message: bool = False
+    """If the hook fails, put the end of its log into the run's status message.
+
+    From there it reaches `report`, notifications and Kubernetes Events, so set this only if the hook prints no secret.
+    `watch` and `explain` show the log in any case.
+    """
 
     @model_validator(mode="after")
     def _is_consistent(self) -> "Hook":
@@ -170,6 +176,11 @@ class Hook(Part):
             raise ValueError("workloadRules cannot apply to a templateRef; mount a kubeconfig in that template")
         if self.workload_rules and self.container and any(each.name == "KUBECONFIG" for each in self.container.env):
             raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
+        if self.log_in_message and self.template_ref:
+            raise ValueError(
+                "logInMessage cannot apply to a templateRef; "
+                "set terminationMessagePolicy: FallbackToLogsOnError on the container of that template"
+            )
         if self.drill and self.template_ref:
             raise ValueError("drill cannot apply to a templateRef, which a drill never starts; remove the key")
         if self.drill and any(key.lower().replace("-", "_") == DRY_RUN for key in self.with_):

@@ -1,6 +1,6 @@
 """The `status`, `watch`, `explain`, `runs` and `stop` commands: their options, output and exit codes."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 from enum import StrEnum
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from guards.core.verdict import Result
+    from workflows.live.hook_log import LogSource
     from workflows.live.situation import Reader, Situation
 
 
@@ -39,7 +40,8 @@ examples:
 WATCH_EXAMPLES = """\b
 examples:
   capi-rollout watch                     the active run, or the next one
-  capi-rollout watch | tee rollout.log   one line per change
+  capi-rollout watch | tee rollout.log   two lines per machine
+  capi-rollout watch -o wide | cat       one line per change
   capi-rollout watch --arm-brake         pause on a budget violation
 """
 RUNS_EXAMPLES = """\b
@@ -120,7 +122,12 @@ def watch(
         ),
     ] = False,
     output: Annotated[
-        Stream, typer.Option("-o", "--output", help="Output format; json prints one line per change.")
+        Stream,
+        typer.Option(
+            "-o",
+            "--output",
+            help="Output format. json prints one line per change, and so does wide without a terminal.",
+        ),
     ] = Stream.TABLE,
 ) -> None:
     """Follow the active run until it finishes, and exit with its code. If there is none, wait for the next."""
@@ -128,7 +135,9 @@ def watch(
 
     where = which.target()
     with which.connected() as client, left_alone():
-        to_the_end(reader(client, where), console(), act=armed(client, _braked) if arm_brake else None, form=output)
+        act = armed(client, _braked) if arm_brake else None
+        end, lines = followed(client, reader(client, where), console(), act=act, form=output)
+    say_ending(end, lines)
 
 
 @reported
@@ -138,6 +147,8 @@ def explain(
     output: Annotated[Stream, typer.Option("-o", "--output", help="Output format.")] = Stream.TABLE,
 ) -> None:
     """Explain why a rollout is held or stalled, and print the commands to run next."""
+    from workflows.live.hook_log import hook_log
+    from workflows.live.last_failure import last_failure
     from workflows.live.mutex import holder_without_a_run
     from workflows.live.storage import missing_copies
     from workflows.status.explain import advice, rendered
@@ -145,7 +156,8 @@ def explain(
     where = which.target()
     with which.connected() as client:
         now = reader(client, where).poll()
-        advised = advice(now, tuple(missing_copies(client, now)), tuple(holder_without_a_run(client, now)))
+        log = hook_log(client, now.namespace, now.run) if last_failure(now) else None
+        advised = advice(now, tuple(missing_copies(client, now)), tuple(holder_without_a_run(client, now)), log)
     if output is Stream.JSON:
         emit(advised.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
         return
@@ -199,31 +211,47 @@ def _braked(what: str) -> None:
     say(f"brake: {what}")
 
 
-def to_the_end(
+def say_ending(end: "Result", lines: Sequence[str]) -> None:
+    """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
+    if not lines:
+        say_result(end.exit, end.sentence, end.commands)
+    say(lines[0], bold=True)
+    for line in lines[1:]:
+        say(line)
+    raise typer.Exit(end.exit)
+
+
+def followed(  # noqa: PLR0913 - the options of two commands
+    client: "LogSource",
     reader: "Reader",
     console: "Console",
     timeout: timedelta | None = None,
     act: "Callable[[Situation], None] | None" = None,
     form: Stream = Stream.TABLE,
-) -> None:
-    """Show every change until the run has ended, then exit with its exit code."""
-    end = followed(reader, console, timeout, act, form)
-    say_result(end.exit, end.sentence, end.commands)
+) -> "tuple[Result, list[str]]":
+    """Print the rollout's progress until the run has ended.
 
-
-def followed(
-    reader: "Reader",
-    console: "Console",
-    timeout: timedelta | None = None,
-    act: "Callable[[Situation], None] | None" = None,
-    form: Stream = Stream.TABLE,
-) -> "Result":
-    """Print the cluster's status whenever it changes until the run has ended, and return the run's result."""
+    Return the run's result, and the lines that describe its failure. There are none if the run has not failed.
+    """
+    from workflows.live.hook_log import hook_log
+    from workflows.live.next_run import about_runs
+    from workflows.status.ending import ending
     from workflows.status.follow import follow
     from workflows.status.show import as_json, shown
 
+    last: Situation | None = None
+
+    def polled(now: "Situation") -> None:
+        nonlocal last
+        last = now
+        if act:
+            act(now)
+
     with nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE) as show:
-        return follow(reader, show, timeout, act, lambda: say(NO_ACTIVE_RUN))
+        end = follow(reader, show, timeout, polled, lambda: say(NO_ACTIVE_RUN))
+    if end.exit is Exit.DONE or last is None or last.run is None or end is not last.run.result:
+        return end, []
+    return end, ending(end, hook_log(client, last.namespace, last.run), about_runs("explain", last))
 
 
 def console(*, stderr: bool = False) -> "Console":

@@ -7,6 +7,7 @@ from guards.shared import sentences
 from guards.shared.remedies import Purpose, Remedy, Risk, by_loss
 from guards.shared.text import clauses, printable
 from workflows.live.base_document import Document
+from workflows.live.hook_log import HookLog, log_lines
 from workflows.live.insight import Insight, Level, Remedies
 from workflows.live.insights import insights
 from workflows.live.situation import Situation
@@ -33,6 +34,8 @@ class Advice(Document):
     """What an operator can do, the least destructive first."""
     avoid: tuple[str, ...]
     details: tuple[str, ...]
+    hook_log: HookLog | None = None
+    """The end of the log of the hook at which the last run failed."""
 
 
 class Explanation(NamedTuple):
@@ -41,7 +44,9 @@ class Explanation(NamedTuple):
     """The commands in `text`, in order."""
 
 
-def advice(now: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = ()) -> Advice:
+def advice(
+    now: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = (), log: HookLog | None = None
+) -> Advice:
     """`storage` has the notices of `missing_copies`. Only a lost quorum comes before its warnings.
 
     `holders` has the notices of `holder_without_a_run`.
@@ -69,6 +74,7 @@ def advice(now: Situation, storage: Sequence[Insight] = (), holders: Sequence[In
         remedies=_distinct(remedies),
         avoid=tuple(dict.fromkeys(warning for each in urgent or problems for warning in each.avoid)),
         details=tuple(dict.fromkeys(each for each in details if _bare(each) != _bare(headline))),
+        hook_log=log,
     )
 
 
@@ -77,12 +83,12 @@ def explanation(now: Situation) -> Explanation:
 
 
 def rendered(found: Advice) -> Explanation:
-    lines = [found.headline]
+    lines = [found.headline, *log_lines(found.hook_log)]
     for loss, title in _SECTIONS.items():
-        lines += _section(title, _remedy_lines([each for each in found.remedies if each.loss is loss]))
+        lines += section(title, remedy_lines([each for each in found.remedies if each.loss is loss]))
         if loss is Risk.NOTHING:
-            lines += _section("What not to do:", (f"  - {each}" for each in found.avoid))
-    lines += _section("Details:", (f"  - {printable(each.rstrip('.'), LINE)}" for each in found.details))
+            lines += section("What not to do:", (f"  - {each}" for each in found.avoid))
+    lines += section("Details:", (f"  - {printable(each.rstrip('.'), LINE)}" for each in found.details))
     return Explanation("\n".join(lines), tuple(command for each in found.remedies for command in each.commands))
 
 
@@ -107,7 +113,7 @@ def _distinct(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     return tuple(found.values())
 
 
-def _remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
+def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     for place, remedy in enumerate(remedies):
         lead = "then " if place and remedy.purpose is Purpose.RERUN else ""
         for index, (text, commands) in enumerate(sentences.instructions(remedy)):
@@ -124,7 +130,7 @@ def _details_of(insight: Insight) -> list[str]:
     return lines if insight.remedies or insight.details is not None else [*lines, *clauses(insight.impact)]
 
 
-def _section(title: str, lines: Iterable[str]) -> list[str]:
+def section(title: str, lines: Iterable[str]) -> list[str]:
     return ["", title, *found] if (found := list(lines)) else []
 
 

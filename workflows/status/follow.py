@@ -10,6 +10,7 @@ from guards.runner.follower import unknown
 from guards.shared.durations import format_duration
 from guards.shared.text import printable
 from workflows.live.document import Status, document
+from workflows.live.gate_status import ReplacementStatus
 from workflows.live.progress import Phase
 from workflows.live.screen import activity
 from workflows.live.situation import Reader, Situation
@@ -71,7 +72,15 @@ def changes(before: Status | None, now: Status) -> Iterator[str]:
 
 def _replacements(status: Status) -> dict[str, str]:
     found = status.gate.replacements if status.gate else ()
-    return {printable(f"replacement of {r.name}", 300): printable(f"waits for {r.waiting_for}", 1_000) for r in found}
+    return {_subject(each): printable(f"waits for {each.waiting_for}", 1_000) for each in found}
+
+
+def _subject(record: ReplacementStatus) -> str:
+    """A record has the name of the new machine if the old one is unknown. That machine is not being replaced."""
+    kind = "replacement of"
+    if record.name == record.successor:
+        kind = "in-place update of" if record.in_place else "replacement that created"
+    return printable(f"{kind} {record.name}", 300)
 
 
 def _states(status: Status) -> Iterator[tuple[str, str]]:

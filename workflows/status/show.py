@@ -1,12 +1,15 @@
-"""Output of a Status: redrawn in place on a terminal, or one line per change in a pipe."""
+"""Output of a Status: redrawn in place on a terminal, or as a log in a pipe."""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
+from guards.shared.sentences import UNLIMITED
+from guards.shared.text import printable
 from workflows.live.screen import COMMAND, Styled, screen
 from workflows.status.follow import changes
+from workflows.status.progress_log import ProgressLog
 from workflows.terminal.layout import continued
 from workflows.terminal.program import as_typed
 
@@ -31,14 +34,30 @@ def show_lines(of_width: "Callable[[int], Iterable[Styled]]", console: "Console"
 
 @contextmanager
 def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Status], None]]":
-    """Yield a function that shows each new status: redrawn on a terminal, otherwise as one line per change."""
+    """Yield a function that shows each new status: redrawn on a terminal, otherwise as a log.
+
+    The log has the machines and the waits that last, or with `wide` every change.
+    """
     if _is_redrawn(console):
         from rich.live import Live
 
         with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
             yield lambda status: live.update(_text(partial(_within, status, wide), console), refresh=True)
         return
-    yield _at_changes(console, lambda status, new: (f"{status.looked_at:%H:%M:%S} {as_typed(line)}" for line in new))
+    if wide:
+        yield _at_changes(console, lambda status, new: (_timed(status, line) for line in new))
+    else:
+        yield partial(_log, console, ProgressLog())
+
+
+def _log(console: "Console", log: ProgressLog, status: "Status") -> None:
+    for entry in log.entries(status):
+        commands = (f"{' ' * 11}{as_typed(printable(each, UNLIMITED))}" for each in entry.commands)
+        print(_timed(status, entry.text), *commands, sep="\n", file=console.file, flush=True)
+
+
+def _timed(status: "Status", line: str) -> str:
+    return f"{status.looked_at:%H:%M:%S} {as_typed(line)}"
 
 
 def as_json(console: "Console") -> "Callable[[Status], None]":

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from datetime import timedelta
 from enum import StrEnum
-from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -14,7 +13,7 @@ from guards.exits import Exit
 from guards.shared.durations import parse_duration
 from workflows.live.reader import reader
 from workflows.status import command as status
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, say_result
+from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
 from workflows.terminal.layout import columns
 from workflows.terminal.options import Target, Which, parameter_flags
 
@@ -83,16 +82,19 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
         emit(created, output, table=_created(created, dry_run), name=_full_name(created))
         if watch or wait:
             with status.left_alone():
-                end = result(limit)
-            say_result(end.exit, end.sentence, end.commands)
+                end, lines = result(limit)
+            status.say_ending(end, lines)
     return None
 
 
 @contextmanager
 def _submitted(
     which: Which, where: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
-) -> "Iterator[tuple[Object, Callable[[timedelta | None], Result]]]":
-    """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result."""
+) -> "Iterator[tuple[Object, Callable[[timedelta | None], tuple[Result, list[str]]]]]":
+    """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result.
+
+    With `watch`, that function also returns the lines that describe a failure.
+    """
     from workflows.submission import workflow as runs
     from workflows.submission.backend import argo_server
 
@@ -108,40 +110,44 @@ def _submitted(
         return created
 
     if dry_run is DryRun.CLIENT:
-        yield body, lambda _: Result(Exit.DONE, "nothing was submitted")
+        yield body, lambda _: (Result(Exit.DONE, "nothing was submitted"), [])
     elif server := argo_server(which.kubeconfig, which.context):
         say(f"Argo Server {server.connection.server}  (from ARGO_SERVER)", bold=True)
         if watch:
             say("--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead")
         with closing(server):
             created = create(server)
-            yield created, partial(runs.wait, server, created, tell=say)
+            yield created, lambda limit: (runs.wait(server, created, limit, tell=say), [])
     else:
         with which.connected() as client:
             created = create(client)
 
-            def watched(limit: timedelta | None) -> Result:
+            def followed(limit: timedelta | None) -> tuple[Result, list[str]]:
+                if not watch:
+                    return runs.wait(client, created, limit, tell=say), []
                 live = reader(client, where, created["metadata"]["name"])
-                return status.followed(live, status.console(stderr=True), limit)
+                return status.followed(client, live, status.console(stderr=True), limit)
 
-            yield created, watched if watch else partial(runs.wait, client, created, tell=say)
+            yield created, followed
 
 
 def _in_order(which: Which, output: Output, watch: bool, limit: timedelta | None) -> None:
     from workflows.submission import fleet
 
+    failure: list[str] = []
+
     def roll(turn: fleet.Turn) -> Result:
         with _submitted(which, turn.target, watch=watch) as (created, result):
             turn.run = created["metadata"]["name"]
             say(_created(created, DryRun.NONE))
-            return result(limit)
+            end, failure[:] = result(limit)
+            return end
 
     turns = fleet.in_order(which.targets(), roll)
     names = "\n".join(f"workflow.argoproj.io/{turn.run}" for turn in turns if turn.run)
     table = "\n".join(fleet.lines(turns, columns()))
     emit({"clusters": [turn.document() for turn in turns]}, output, table=table, name=names)
-    end = fleet.outcome(turns)
-    say_result(end.exit, end.sentence, end.commands)
+    status.say_ending(fleet.outcome(turns), failure)
 
 
 def _dry_run_of_all(which: Which, output: Output, dry_run: DryRun) -> None:

@@ -10,6 +10,7 @@ from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
 from guards.shared.hooks import CALL, LONGEST_RESULT, Phase, names_in_call, values_in_call
+from guards.shared.log_tail import one_line
 from guards.shared.refusal import OUTPUT, Refusal, parse_refusal
 from guards.shared.remedies import Remedy
 from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
@@ -116,17 +117,37 @@ def _failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, tuple[Reme
     failed.
     """
     node = nodes[node_id]
+    if (found := _failed_hook(nodes, node_id, phase)) is None:
+        return f"{phase} hooks failed ({text(node, 'message')})" if text(node, "phase") in _BAD else "", ()
+    hook, last = found
+    said = parse_refusal(output(last, OUTPUT)) or Refusal(one_line(text(last, "message")) or "no message", ())
+    return f"{hook} failed ({said.cause})", said.remedies
+
+
+def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
+    """Return the hook that failed first, such as `afterMachine hook purge`, and the ID of its last pod's Argo node.
+
+    None if no hook has failed, or if that hook is a storage step, which states its cause itself.
+    """
+    groups = (key for key, node in nodes.items() if template_of(node) in PHASES and text(node, "type") == "Steps")
+    failed = filter(None, (_failed_hook(nodes, key, PHASES[template_of(nodes[key])]) for key in groups))
+    hook, last = min(failed, key=lambda each: text(each[1], "startedAt"), default=("", {}))
+    return (hook, text(last, "id")) if text(last, "type") == "Pod" and not parse_refusal(output(last, OUTPUT)) else None
+
+
+def _failed_hook(nodes: Object, node_id: str, phase: Phase) -> tuple[str, Object] | None:
+    """Return the hook that failed in this hook phase, and the Argo node of its last failed pod or else its own."""
+    node = nodes[node_id]
     if text(node, "phase") not in _BAD and phase is not Phase.AFTER_ROLLOUT:
-        return "", ()
+        return None
     inside = [each for each in nodes.values() if text(each, "name").startswith(f"{text(node, 'name')}[")]
     steps = (each for each in inside if text(each, "boundaryID") == node_id and text(each, "type") != "StepGroup")
     failed = (each for each in steps if text(each, "phase") in _BAD and not text(each, "name").endswith(")"))
     if (hook := next(failed, None)) is None:
-        return f"{phase} hooks failed ({text(node, 'message')})" if text(node, "phase") in _BAD else "", ()
+        return None
     pods = (each for each in inside if text(each, "name").startswith(text(hook, "name")) and each["type"] == "Pod")
-    last = max(pods, key=lambda each: text(each, "startedAt"), default=hook)
-    said = parse_refusal(output(last, OUTPUT)) or Refusal(text(last, "message") or "no message", ())
-    return f"{phase} hook {text(hook, 'name').rpartition('.')[2]} failed ({said.cause})", said.remedies
+    last = max(pods, key=lambda each: (text(each, "phase") in _BAD, text(each, "startedAt")), default=hook)
+    return f"{phase} hook {text(hook, 'name').rpartition('.')[2]}", last
 
 
 def _of_template(nodes: Object, name: str) -> list[Object]:

@@ -201,4 +201,4 @@ def test_watch_command_marks_a_pool_as_held_while_the_gate_blocks_its_rollout(la
     lab.commit(CP, FIRST)
     supervised(lab.person, 1, enforce="true")
     lab.ends_when_seen, lab.works = RUN, lambda: False
-    assert f"MachineDeployment {FIRST}  held" in lab.cli("watch").stdout
+    assert f"MachineDeployment {FIRST}  held" in lab.cli("watch", "-o", "wide").stdout

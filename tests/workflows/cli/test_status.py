@@ -78,7 +78,7 @@ def test_watch_follows_a_run_that_somebody_else_started(on: Type, cluster: Clust
     with cluster.lock:
         put(cluster.person, run("Running", node("workers", "Running"), tcpGeneration="2"))
         cluster.ends_when_seen = "capi-homelab-x7k2p"
-    result = on("watch")
+    result = on("watch", "-o", "wide")
     assert result.exit_code == 0, result.stderr
     told = [line[9:] for line in result.stdout.splitlines() if "capi-homelab-x7k2p  " in line]
     assert told == ["capi-homelab-x7k2p  Running workers", "capi-homelab-x7k2p  Succeeded all done"]
@@ -176,7 +176,7 @@ def test_submit_watch_follows_the_run_it_created(on: Type) -> None:
     result = on("submit", "--watch")
     assert result.exit_code == 0, result.stderr
     assert result.stdout.endswith(" created\n")
-    assert "Succeeded all done" in result.stderr
+    assert result.stderr.count("all done") == 1
     assert result.stderr.splitlines()[-1] == "done: all done"
 
 

@@ -284,3 +284,10 @@ def test_argo_lint_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_pa
 def test_hera_workflow_template_with_hooks_equals_built_manifest(tmp_path: Path) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN]}, PLAIN))
     assert hera_workflow_template(site).to_dict() == build(site)
+
+
+def test_only_log_in_message_lets_the_log_of_a_hook_into_the_message_of_its_argo_node(tmp_path: Path) -> None:
+    assert "terminationMessagePolicy" not in mine(tmp_path, PLAIN)["script"]
+    assert mine(tmp_path, PLAIN, logInMessage=True)["script"]["terminationMessagePolicy"] == "FallbackToLogsOnError"
+    with pytest.raises(ValueError, match="set terminationMessagePolicy"):
+        Hook(name="own", template_ref={"name": "ops", "template": "echo"}, log_in_message=True)

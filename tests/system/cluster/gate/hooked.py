@@ -10,6 +10,8 @@ from tests.system.cluster.management import Object, Run
 PHASES = ("beforeRollout", "beforeMachine", "afterMachine", "afterRollout")
 AWKWARD = """1.10 '''"\\ {{workflow.name}} $(HOME) $$"""
 """Text that is hard to quote, appended to the Machine's name in the result of the `beforeMachine` hook."""
+LOGGED = "no usable disk, s3cret"
+"""What the hook prints before it fails."""
 _TOLD: dict[tuple[str, str], set[str]] = {}
 FILE = Path(__file__).with_name("lab_hooks.py")
 

@@ -40,5 +40,7 @@ def note(phase, suffix, **values):
     while order() == "hang":
         threading.Event().wait(1)
     if order() == "fail":
+        # Reversed, so that only the log has the text, and not the Workflow's copy of this source.
+        print("\x1b[31m" + "terc3s ,ksid elbasu on"[::-1], suffix, file=sys.stderr)
         sys.exit(7)
     return f"{values['machine']} {suffix}"

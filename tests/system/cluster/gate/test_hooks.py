@@ -11,9 +11,10 @@ from ci.cluster import network
 from guards.runner.follower import result_of
 from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from tests.system.cluster.gate.faults import permits_unused
-from tests.system.cluster.gate.hooked import AWKWARD, calls, direct, hooks
+from tests.system.cluster.gate.hooked import AWKWARD, LOGGED, calls, direct, hooks
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab, NewLab, version
 from tests.system.cluster.gate.provision import apply_export
+from tests.system.cluster.gate.test_drill import configure
 from tests.system.cluster.gate.test_interruptions import kill
 from tests.system.cluster.gate.test_kubeadm_rollouts import finished_runs, triggered_runs
 from tests.system.cluster.gate.verdict import pool_of
@@ -283,3 +284,35 @@ def test_container_hook_is_retried_and_its_result_reaches_a_template_ref_hook(ne
     own = [pod["spec"] for pod in pods if re.search("-(own|echo)-", pod["metadata"]["name"])]
     assert [spec["serviceAccountName"] for spec in own] == ["capi-rollout-hook"] * 3
     assert max(spec["activeDeadlineSeconds"] for spec in own) <= 600
+
+
+@pytest.mark.deep
+def test_log_is_shown_after_a_timeout_and_of_a_template_ref_and_is_in_the_message_on_request(
+    new_lab: NewLab, management
+) -> None:
+    def container(code: str) -> Object:
+        return {"image": management.image, "command": ["python", "-uc", f"print(6 * 7, 'disks'); {code}"]}
+
+    def fails(hook: Object) -> Run:
+        configure(lab, hooks={"beforeMachine": [hook]})
+        run = lab.submit("workers")
+        lab.finish(run, 3, "hook")
+        print(run.message)
+        return run
+
+    lab = new_lab({CP: 1, WEB: 1})
+    fail = {"name": "fail", "container": container("exit(1)") | {"securityContext": container_context()}}
+    head = {"apiVersion": "argoproj.io/v1alpha1", "kind": "WorkflowTemplate", "spec": {"templates": [fail]}}
+    management.apply(json.dumps(head | {"metadata": {"name": "ops", "namespace": lab.namespace}}))
+    lab.commit(1, WEB)
+    hangs = {"container": container("import time; time.sleep(300)"), "timeout": "20s"}
+    for kind in (hangs, {"templateRef": {"name": "ops", "template": "fail"}}):
+        assert "42 disks" not in fails({"name": "own", "retries": 0} | kind).message
+        assert "The log of beforeMachine hook own ends with:\n  | 42 disks\n" in lab.cli("explain")
+
+    direct(lab, beforeMachine="fail")
+    (note,) = hooks("beforeMachine")["hooks"]["beforeMachine"]
+    run = fails(note | {"logInMessage": True})
+    assert f"{LOGGED} {AWKWARD.replace('{{', '{ {')}), so " in run.message
+    assert LOGGED in " ".join(lab.cli("report").split())
+    assert LOGGED in lab.kubectl("get", "events", "--field-selector", "reason=WorkflowNodeFailed", "-o", "json")

@@ -3,10 +3,12 @@
 import json
 import re
 import shlex
+from concurrent.futures import ThreadPoolExecutor
+from subprocess import CompletedProcess
 
 import pytest
 
-from tests.system.cluster.gate.hooked import calls, direct, hooks
+from tests.system.cluster.gate.hooked import LOGGED, calls, direct, hooks
 from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab, scope_of
 from tests.system.cluster.gate.storage import CHECKED, set_storage
 from tests.system.cluster.gate.test_repair_runs import OWN_COMMAND
@@ -52,12 +54,27 @@ def assert_only_permits(lab: Lab, first: list[str]) -> None:
     assert {each.authority for each in lab.seen.departures} == {"permit"}
 
 
+def assert_only_the_operator_sees_the_log(lab: Lab, watch: CompletedProcess[str]) -> None:
+    shown = watch.stdout + watch.stderr
+    print(shown)
+    assert (watch.returncode, shown.count("hook note failed"), shown.count(f"  | {LOGGED}")) == (3, 1, 1)
+    assert len(shown.splitlines()) <= 30
+    assert not re.search("unknown|argo=true|exit status|\x1b", shown)
+    assert f"  | {LOGGED}" in lab.cli("explain")
+    stored = lab.kubectl("get", "events,workflows,leases,rolloutpermits", "-o", "json")
+    assert "WorkflowNodeFailed" in stored
+    assert LOGGED not in stored
+
+
 def test_hook_that_fails_on_the_successor_is_deferred_after_a_revert(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks("afterMachine"))
     direct(lab, afterMachine="fail")
     lab.commit(1, WEB)
     failed = lab.submit("workers")
-    lab.finish(failed, 3, "hook")
+    with ThreadPoolExecutor() as threads:
+        watch = threads.submit(lab.management.workflows, "watch", "--site", str(lab.site))
+        lab.finish(failed, 3, "hook")
+    assert_only_the_operator_sees_the_log(lab, watch.result())
     first, (kept, successor) = lab.seen.departures[0].machine, lab.machines(WEB)
     assert f"revert MachineDeployment {WEB}" in offered_retry(lab, successor)[0]["text"]
 

@@ -51,7 +51,11 @@ def test_an_upgrade_with_a_removed_kubelet_gate_is_refused_and_no_machine_goes(l
     for command in ("capi-rollout plan", "capi-rollout submit --watch"):
         refused = lab.shell(command)
         assert refused.wait() == 3
-        assert f"removed-flag/kubelet/{GATE}" in refused.output
+        assert GATE in refused.output
+        assert "removed-flag" in refused.output
+    explained = lab.shell("capi-rollout explain")
+    explained.wait()
+    assert f"removed-flag/kubelet/{GATE}" in explained.output
     threading.Event().wait(HELD)
     assert (lab.machines().keys(), lab.leaving()) == (before.keys(), [])
     assert [each["status"]["nodeInfo"]["kubeletVersion"] for each in lab.workload.get("nodes")] == [OLD] * 6

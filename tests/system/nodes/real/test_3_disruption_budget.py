@@ -11,7 +11,7 @@ from tests.system.nodes.lab import Lab, holds, wait_for
 from tests.system.nodes.observation import observed
 
 pytestmark = pytest.mark.nodes
-BLOCKED = 45
+BLOCKED = 90
 """Seconds for which the drain stays blocked: longer than a replacement takes."""
 
 

@@ -1,0 +1,34 @@
+"""Reduce the log of a hook to a few lines that are safe to show."""
+
+import re
+
+from guards.shared.text import printable
+
+LINES, WIDTH = 5, 200
+"""The most lines that are shown of a log, and the most characters of each."""
+IN_A_MESSAGE = 400
+"""The most characters of a log in a status message."""
+
+_OF_ARGO = re.compile(r'^time=.* argo=true\b|^\{.*"argo":true|^Error: exit status \d+$')
+"""The lines that Argo's executor adds to the container's log."""
+_ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
+_WITH_A_LOG = re.compile(r"([^\n]*?\(exit code \d+\)): (.*\n.*)", re.DOTALL)
+
+
+def last_lines(log: str) -> tuple[str, ...]:
+    """Return the last lines that the hook itself has printed, without blank lines, colors and control characters."""
+    lines = (printable(_ESCAPE_SEQUENCE.sub("", line), WIDTH).rstrip() for line in re.split(r"[\r\n]", log))
+    return tuple(line for line in lines if line and not _OF_ARGO.search(line))[-LINES:]
+
+
+def one_line(message: str) -> str:
+    """Return Argo's message for a failed hook as one line. With `logInMessage`, that message ends with the log.
+
+    `{{` becomes `{ {`, because the text reaches output parameters, where Argo could take it for a template tag.
+    """
+    if found := _WITH_A_LOG.match(message):
+        log = " | ".join(line.strip() for line in last_lines(found[2]))
+        if len(log) > IN_A_MESSAGE:
+            log = "…" + log[1 - IN_A_MESSAGE :]  # the cause is usually printed last
+        message = f"{found[1]}: {log}" if log else found[1]
+    return re.sub(r"\{(?=\{)", "{ ", printable(message, len(message)))

@@ -1,0 +1,84 @@
+"""Read the end of a failed hook's log from its pod, with the operator's credentials.
+
+A run cannot pass the log on without publishing it: Argo copies the message of every step and Workflow into an Event.
+"""
+
+from typing import NamedTuple, Protocol
+from urllib.parse import quote, urlencode
+
+from guards.kube.argo.unstarted import Lister
+from guards.kube.errors import KubeError
+from guards.kube.fields import annotation, items, mapping, text
+from guards.kube.ports import Object
+from guards.shared.log_tail import LINES, last_lines
+from guards.shared.text import printable
+from guards.storage.volumes import POD
+from workflows.live.base_document import Document
+from workflows.live.run import Run
+
+NODE_ID = "workflows.argoproj.io/node-id"
+_TAIL = {"tailLines": 10 * LINES, "limitBytes": 1 << 20}
+"""More lines than are shown, because blank lines and those of Argo's executor are dropped."""
+
+
+class LogSource(Lister, Protocol):
+    def raw(self, path: str) -> bytes: ...
+
+
+class HookLog(Document):
+    """The end of the log of a hook that has failed."""
+
+    hook: str
+    """The phase and the name, such as `afterMachine hook purge`."""
+    lines: tuple[str, ...] = ()
+    unread: str = ""
+    """Why the log could not be read. Empty if it was."""
+
+
+class _Pod(NamedTuple):
+    name: str
+    node: str
+    container: str
+    """The container that has failed or timed out. Empty if none has started."""
+
+
+def hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | None:
+    """Return the log of the first hook that failed in the run. None if none did, or if it has printed nothing."""
+    if run is None or run.failed_hook is None:
+        return None
+    hook, node = run.failed_hook
+    try:
+        pods = cluster.list(POD, namespace, f"workflows.argoproj.io/workflow={run.name}", _pod)
+        pod = next((each for each in pods if each.node == node), None)
+        if pod is None:
+            return HookLog(hook=hook, unread="its pod no longer exists")
+        if not pod.container:
+            return None
+        path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(pod.name, safe='')}/log"
+        log = cluster.raw(f"{path}?{urlencode({'container': pod.container, **_TAIL})}")
+    except KubeError as error:
+        return HookLog(hook=hook, unread=printable(str(error), 400))
+    lines = last_lines(log.decode(errors="replace"))
+    return HookLog(hook=hook, lines=lines) if lines else None
+
+
+def log_lines(log: HookLog | None) -> list[str]:
+    """Return the lines to print. The bar keeps a line of the log from passing for a command or a message of ours."""
+    if log is None:
+        return []
+    if log.unread:
+        return [f"The log of {log.hook} cannot be read: {log.unread}"]
+    return [f"The log of {log.hook} ends with:", *(f"  | {line}" for line in log.lines)]
+
+
+def _pod(item: Object) -> _Pod:
+    statuses = (*items(item, "status", "initContainerStatuses"), *items(item, "status", "containerStatuses"))
+    own = (each for each in statuses if text(each, "name") != "wait")  # Argo's sidecar
+    failed = [text(each, "name") for each in own if _has_not_succeeded(each)]
+    container = "main" if "main" in failed else next(iter(failed), "")
+    return _Pod(text(item, "metadata", "name"), annotation(item, NODE_ID) or "", container)
+
+
+def _has_not_succeeded(status: Object) -> bool:
+    """After a timeout, the status may still show the container as running."""
+    return bool(mapping(status, "state", "terminated").get("exitCode") or mapping(status, "state", "running"))
