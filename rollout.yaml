@@ -4,7 +4,7 @@
 argo:
   namespace: argo              # WorkflowTemplate, runs, Sensor and EventSource live here
 
-image:                         # a placeholder: no image is published, so build and push your own (docs/install.md)
+image:                         # a placeholder; `capi-rollout install` writes the real one (docs/install.md)
   name: registry.example.org/capi-rollout/guards
   tag: "0.2.0"                 # after a change: export --image writes it into argo-workflows/kustomization.yaml
   # digest: sha256:…           # pin it in production

@@ -1,5 +1,5 @@
-# Release a tag vX.Y.Z: wheel, sdist, a signed multi-architecture image, SBOM, provenance, and notes from CHANGELOG.md.
-# Linted with actionlint and zizmor, but never run.
+# Release a tag vX.Y.Z: a signed multi-architecture image, a wheel on PyPI that knows it, SBOM, provenance, notes from
+# CHANGELOG.md, and the manual. Linted, but never run on GitHub. CONTRIBUTING.md says which steps the tests rehearse.
 name: release
 on:
   push: {tags: ["v*"]}
@@ -12,7 +12,7 @@ jobs:
     permissions:
       contents: write # the release
       packages: write # the image
-      id-token: write # to sign as this workflow
+      id-token: write # to sign, and to publish on PyPI, as this workflow
       attestations: write # provenance and SBOM
     env:
       IMAGE: ghcr.io/${{ github.repository_owner }}/guards
@@ -23,10 +23,14 @@ jobs:
         with: {python-version: "3.11"}
       - name: check the version and extract the release notes
         run: scripts/notes "${GITHUB_REF_NAME#v}" > "$RUNNER_TEMP/notes.md"
-      - name: wheel and sdist
-        run: scripts/dist
+      - name: manual
+        run: scripts/site
+        env:
+          SITE_URL: https://${{ github.repository_owner }}.github.io/${{ github.event.repository.name }}/
+      - uses: actions/upload-pages-artifact@7b1f4a764d45c48632c6b24a0339c27f5614fb0b # v4.0.0
+        with: {path: build/site}
       - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
-      - name: image
+      - name: image, wheel and sdist
         id: image
         run: |
           sudo apt-get update -qq
@@ -34,7 +38,7 @@ jobs:
           skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
           # cosign ignores skopeo's login wherever Docker has a config file, as it has on GitHub's runners.
           cosign login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
-          pushed=$(scripts/image --push "${IMAGE,,}:${GITHUB_REF_NAME#v}")
+          pushed=$(scripts/release build "$GITHUB_REF_NAME" "${IMAGE,,}")
           echo "name=${IMAGE,,}" >> "$GITHUB_OUTPUT"
           echo "digest=${pushed##*@}" >> "$GITHUB_OUTPUT"
         env: {TOKEN: "${{ github.token }}"}
@@ -66,6 +70,18 @@ jobs:
           subject-name: ${{ steps.image.outputs.name }}
           subject-digest: ${{ steps.image.outputs.digest }}
           sbom-path: dist/image.spdx.json
+      - name: PyPI
+        run: scripts/release publish --trusted-publishing always --check-url https://pypi.org/simple/
       - name: release
         run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "$GITHUB_REF_NAME" --notes-file "$RUNNER_TEMP/notes.md"
         env: {GH_TOKEN: "${{ github.token }}"}
+  manual:
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: github-pages
+    permissions:
+      pages: write # the site
+      id-token: write # to prove that this workflow built it
+    steps:
+      - uses: actions/deploy-pages@d6db90164ac5ed86f2b6aed7e0febac5b3c0c03e # v4.0.5

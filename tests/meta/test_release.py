@@ -27,9 +27,10 @@ def test_every_github_action_is_pinned_to_a_commit_with_a_version_comment(workfl
     assert [each for each in used if not re.fullmatch(r"[\w/-]+@[0-9a-f]{40} # v\d+\.\d+\.\d+", each)] == []
 
 
-def test_release_workflow_installs_cosign_and_logs_in_before_it_pushes_and_signs_the_image() -> None:
+def test_release_workflow_pushes_and_signs_the_image_before_it_publishes_the_wheel_and_the_manual() -> None:
     text = (ROOT / ".github/workflows/release.yml").read_text()
-    order = [text.index(each) for each in ("cosign-installer", "cosign login", "--push", "cosign sign")]
+    steps = ("scripts/site", "cosign login", "release build", "cosign sign", "release publish", "deploy-pages")
+    order = [text.index(each) for each in steps]
     assert order == sorted(order)
 
 
@@ -65,6 +66,13 @@ def test_release_notes_fail_if_changelog_heading_has_no_date(tmp_path: Path) -> 
     assert "CHANGELOG.md" in done.stderr
 
 
+def test_release_notes_fail_while_the_readme_says_that_nothing_is_published(tmp_path: Path) -> None:
+    (tmp_path / "README.md").write_text("**No release is published yet.**")
+    done = notes(tmp_path, f"## {__version__} – 2026-01-31", __version__)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "README.md" in done.stderr
+
+
 def test_release_notes_fail_if_tag_differs_from_package_version(tmp_path: Path) -> None:
     done = notes(tmp_path, "## 9.9.9 – 2026-01-31", "9.9.9")
     assert (done.returncode, done.stdout) == (1, "")
@@ -97,8 +105,9 @@ def test_uv_lock_uses_only_pypi_and_agrees_with_pyproject_and_the_image_requirem
 def test_package_depends_on_cel_expr_python_only_on_platforms_that_have_a_wheel_for_it(
     platform: str, tag: str, has_cel: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    interface = SimpleNamespace(MetadataHookInterface=object)  # hatchling exists only in a build environment
+    interface = SimpleNamespace(MetadataHookInterface=object, BuildHookInterface=object)  # only builds have hatchling
     monkeypatch.setitem(sys.modules, "hatchling.metadata.plugin.interface", interface)
+    monkeypatch.setitem(sys.modules, "hatchling.builders.hooks.plugin.interface", interface)
     monkeypatch.setattr("packaging.tags.platform_tags", lambda: iter([tag]))
     monkeypatch.setattr(sys, "platform", platform)
     hook, metadata = runpy.run_path(str(ROOT / "hatch_build.py"))["Dependencies"](), {"dependencies": DEPENDENCIES}

@@ -33,7 +33,8 @@ def test_install_script_reuses_or_unlinks_a_symlinked_venv_but_never_modifies_it
 
 
 @pytest.mark.parametrize(
-    "name", ["bench", "check", "demo", "dist", "export", "fix", "image", "install", "notes", "protos", "site"]
+    "name",
+    ["bench", "check", "demo", "dist", "export", "fix", "image", "install", "notes", "protos", "release", "site"],
 )
 def test_scripts_use_no_gnu_option_and_nothing_newer_than_bash_3(name: str) -> None:
     unportable = r"readlink -f|sed -i|install -D|grep -\w*P|stat -c|date -d|mapfile|declare -A|BASHPID|,,}|\^\^}|\|&"

@@ -43,6 +43,7 @@ from workflows.manifests.hooks import images_in
 from workflows.manifests.metadata import Manifest
 from workflows.site import RESERVED_OVERLAYS, Cluster, Image, Pool, Site, SiteError
 from workflows.site.checks import uncompiled_warning
+from workflows.site.installation import UNPUBLISHED
 from workflows.site.model import as_site, is_of_a_program
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import OF_A_PROGRAM, TEMPLATE_PATH
@@ -144,6 +145,8 @@ class Exported:
     """A warning if the step image or a hook's image is still a placeholder; otherwise empty."""
     not_checked: tuple[str, ...] = ()
     """A line for each rule that needs more than the config file, such as the network."""
+    has_image: bool = True
+    """False if the step image is still a placeholder."""
 
 
 def export(
@@ -187,8 +190,10 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         if not (_read(root / BUNDLE / name) or HEADER).startswith(HEADER):
             raise HandWritten(BUNDLE / name)
     hand_written = dict(_hand_written(site, root))
+    of_a_program = is_of_a_program(site)
+    site = _with_earlier_default_image(site, hand_written)
     texts = {path: text for path, text in (rendered(site) | starters(site)).items() if path not in hand_written}
-    if is_of_a_program(site):
+    if of_a_program:
         texts[TEMPLATE_PATH] = HEADER + OF_A_PROGRAM + texts[TEMPLATE_PATH].removeprefix(HEADER)
     changes = (*_changes(root, texts), *_left_over(site, root, texts), *_pins(site, root, hand_written, image))
     changes = tuple(of_pool(changes, only)) if only else changes
@@ -203,10 +208,17 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     notes = (*patch_notes, *_notes(site, hand_written), *_abandoned(site, root), *gate_notes(site, root, changes))
     templates = _hook_templates(site, texts)
     notes += (*filter(None, [uncompiled_warning(site)]), *hook_notes(site, templates), *removed_hooks(changes))
-    placeholders = (_placeholder(site, hand_written), *_hook_placeholders(site, templates, hand_written))
-    return Exported(
-        tuple(texts), saved, todos, notes, validation, "\n".join(filter(None, placeholders)), tuple(not_checked)
-    )
+    of_steps = _placeholder(site, hand_written)
+    placeholders = "\n".join(filter(None, (of_steps, *_hook_placeholders(site, templates, hand_written))))
+    return Exported(tuple(texts), saved, todos, notes, validation, placeholders, tuple(not_checked), not of_steps)
+
+
+def _with_earlier_default_image(site: Site, hand_written: Kustomizations) -> Site:
+    """Keep the earlier default of `image.name` for a kustomization that matches on it."""
+    is_matched = any(kustomize.pins(content, UNPUBLISHED) for _, content in hand_written.values())
+    if "name" in site.image.model_fields_set or not is_matched:
+        return site
+    return site.model_copy(update={"image": site.image.model_copy(update={"name": UNPUBLISHED})})
 
 
 def _exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:

@@ -1,10 +1,6 @@
 """The `init` command."""
 
-import re
 import shlex
-import sys
-from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -13,6 +9,7 @@ import typer
 from guards import __version__
 from guards.exits import Exit
 from guards.kube.access import INFRASTRUCTURE, infrastructure_kind
+from workflows.terminal.confirm import is_interactive
 from workflows.terminal.console import Problem, reported, say
 from workflows.terminal.options import (
     ARGO_NAMESPACE,
@@ -20,7 +17,6 @@ from workflows.terminal.options import (
     Context,
     Kubeconfig,
     Namespace,
-    load_site,
     management_cluster,
 )
 
@@ -35,6 +31,10 @@ examples:
   capi-rollout init --image {EXAMPLE_IMAGE} --install-crd
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
   {OFFLINE}      offline"""
+StepImage = Annotated[
+    str | None,
+    typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
+]
 
 
 @reported
@@ -57,9 +57,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         str | None,
         typer.Option(metavar="NAME", help="With --machines: the controlPlaneProvider. [default: talos]"),
     ] = None,
-    image: Annotated[
-        str | None, typer.Option(metavar="NAME:TAG", help="The step image that you pushed. Default: prompt for it.")
-    ] = None,
+    image: StepImage = None,
     install_crd: Annotated[
         bool, typer.Option("--install-crd", help="Create the RolloutPermit CRD, so that one kubectl apply is enough.")
     ] = False,
@@ -69,7 +67,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     Looks for storage in each workload cluster, with Cluster API's kubeconfig. Only --install-crd changes a cluster.
     """
     from workflows.doctor.checks import sync_period
-    from workflows.init import found, register, storage, text
+    from workflows.init import config_file, found, register, text
 
     if machines is not None and install_crd:
         raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
@@ -79,16 +77,16 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     if machines is not None:
         runs, chosen = found.Runs(namespace or ARGO_NAMESPACE), [_given(cluster, cluster_namespace, machines, provider)]
         bundle = False
-        _write(site, text.site(runs, chosen, step_image, bundle=bundle))
+        config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle))
     else:
         with management_cluster(kubeconfig, context, OFFLINE) as client:
             controllers = found.deployments(client)
-            chosen = storage.with_storage(client, _select(list(found.clusters(client, controllers)), cluster))
+            chosen = config_file.clusters(client, controllers, cluster)
             runs = found.runs(client, controllers, namespace)
             bundle = install_crd or register.is_established(client)
             then = (lambda: register.install(client)) if install_crd else None
             period = sync_period.detect(controllers, (each.provider for each in chosen if each.enforce))
-            _write(site, text.site(runs, chosen, step_image, bundle=bundle, sync_period=period), then)
+            config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle, sync_period=period), then)
     notes = [f"{each}: {note}" for each in chosen for note in each.notes]
     for note in filter(None, (*notes, *runs.notes, step_image.placeholder_warning)):
         say(note)
@@ -100,30 +98,16 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _image(given: str | None) -> "Image":
-    """Parse the `--image` value, or prompt for it. Without a terminal, return a placeholder."""
-    from workflows.site import Image
+    """Return the `--image` value, or this release's image, or prompt for one. Without a terminal, a placeholder."""
+    from workflows.init import image
 
-    if given is None and sys.stdin and sys.stdin.isatty():
-        given = typer.prompt("Step image that you pushed (NAME:TAG)", default=EXAMPLE_IMAGE, err=True)
-    parts = re.fullmatch(r"([^@]+):([^:/@]+)(?:@(.+))?", EXAMPLE_IMAGE if given is None else given)
-    try:
-        name, tag, digest = parts.groups() if parts else ("", "", None)
-        return Image(name=name, tag=tag, digest=digest)
-    except ValueError as error:
-        expected = f"REGISTRY/NAME:TAG[@DIGEST], such as {EXAMPLE_IMAGE}"
-        raise Problem(Exit.USAGE, f"--image is {given!r}, expected {expected}") from error
-
-
-def _select(clusters: list["Cluster"], wanted: str | None) -> list["Cluster"]:
-    """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
-    chosen = [each for each in clusters if each.machines and wanted in (None, each.name, str(each))]
-    for each in clusters:
-        if each not in chosen:
-            say(f"{each}: left out: {'not selected by --cluster' if each.machines else each.notes[0]}")
-    if not chosen:
-        what = f"Cluster {wanted}" if wanted else "Cluster"
-        raise Problem(Exit.REFUSED, f"found no supported {what}. Next: check --context and --cluster")
-    return chosen
+    if given is not None:
+        return image.parse(given)
+    if released := image.released():
+        return released
+    if is_interactive():
+        return image.parse(typer.prompt("Step image that you pushed (NAME:TAG)", default=image.EXAMPLE, err=True))
+    return image.parse(image.EXAMPLE)
 
 
 def _given(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
@@ -138,33 +122,3 @@ def _given(cluster: str | None, namespace: str, machines: str, provider: str | N
         raise Problem(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
     adapter, kinds = registry.of_provider(provider), (infrastructure_kind(kind, INFRASTRUCTURE, version),)
     return Cluster(prefix or namespace, name, kinds, adapter is None or adapter.gate is not None, provider=provider)
-
-
-def _write(site: Path, text: str, then: Callable[[], None] | None = None) -> None:
-    """Create the config file, and remove it again if it is invalid or `then` fails, so that the command can be
-    repeated.
-    """
-    try:
-        with site.open("x", encoding="utf-8") as file:
-            file.write(text)
-    except FileExistsError as error:
-        raise Problem(Exit.REFUSED, f"{site} already exists. Next: edit it, or add --site FILE") from error
-    except OSError as error:
-        raise Problem(Exit.REFUSED, f"{site}: cannot be written ({error.strerror})") from error
-    try:
-        load_site(site)
-        if then:
-            then()
-        _write_schema(site.parent)
-    except BaseException:
-        site.unlink()
-        raise
-
-
-def _write_schema(folder: Path) -> None:
-    """Write the schema that the config file's first line names, unless that file exists."""
-    from workflows.init.text import SCHEMA_FILE
-    from workflows.site import schema
-
-    with suppress(FileExistsError), (folder / SCHEMA_FILE).open("x", encoding="utf-8") as file:
-        file.write(schema())

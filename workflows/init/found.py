@@ -128,6 +128,10 @@ def _control_plane(cluster: Object, listed: Callable[[Kind], list[Object]]) -> t
     return adapter, next((each for each in found if _key(each, text(each, "metadata", "name")) == key), {})
 
 
+def has_argo(client: Client) -> bool:
+    return _serves(client, WORKFLOW)
+
+
 def runs(client: Client, controllers: list[Object], namespace: str | None) -> Runs:
     """Detect the namespace, Argo instance ID and EventBus that runs should use.
 
@@ -135,7 +139,7 @@ def runs(client: Client, controllers: list[Object], namespace: str | None) -> Ru
     """
     serving = {each for each in _workflow_controllers(client, controllers) if namespace in (None, each[0] or namespace)}
     notes = []
-    if not _serves(client, WORKFLOW):
+    if not has_argo(client):
         notes.append("Argo Workflows is not installed. Install it before you apply the export.")
     elif len(serving) != 1:
         notes.append(f"{len(serving)} workflow controllers found: check argo.namespace and argo.instanceID.")

@@ -15,14 +15,14 @@ from workflows.site import Image
 SCHEMA_FILE = "rollout.schema.json"
 FILE = """\
 # yaml-language-server: $schema={schema}
-# Written by `capi-rollout init`. `capi-rollout export` generates overlay/ from it.
+# `capi-rollout export` generates overlay/ from this file. `capi-rollout install` also applies it.
 # Optional keys: docs/configuration.md. Paths under docs/ are in the repository that you installed from.
 
 argo:
   namespace: {namespace:<15} # of the WorkflowTemplate, runs, Sensor and EventSource
   {instance:<26} # of the workflow controller, if it has one: docs/compatibility.md#argo-workflows
 
-image:                       # the step image, which you build and push: docs/install.md
+image:                       # the step image, which the pods of a run use: docs/install.md
   name: {image.name}
   tag: "{image.tag}"
   {digest}

@@ -23,8 +23,10 @@ from workflows.site.forms import (
     Part,
 )
 
+PLACEHOLDER = "registry.example.org/capi-rollout/guards"
+"""The default name of the step image. Its domain is reserved (RFC 2606), so nobody can publish an image under it."""
 UNPUBLISHED = "ghcr.io/capi-rollout/guards"
-"""The default name of the step image, a placeholder that is not published.
+"""The default name of earlier releases, which anybody could register.
 
 Users' existing kustomizations match on this name to substitute their own image.
 """
@@ -61,8 +63,8 @@ class Argo(Part):
 class Image(Part):
     """The container image that the Workflow's steps run: `name:tag`, with an optional `@digest`."""
 
-    name: Annotated[str, Field(pattern=IMAGE)] = UNPUBLISHED
-    """Repository that you pushed the image to, without a tag. The default is a placeholder: no image is published."""
+    name: Annotated[str, Field(pattern=IMAGE)] = PLACEHOLDER
+    """Repository of the image, without a tag. The default is a placeholder that cannot be pulled."""
     tag: Annotated[str, Field(pattern=TAG)]
     """Image tag."""
     digest: Annotated[str, Field(pattern=DIGEST)] | None = None
@@ -78,18 +80,15 @@ class Image(Part):
 
     @property
     def placeholder_warning(self) -> str:
-        """A warning if the image name is a placeholder (the unpublished default, or one at registry.example.org);
-        otherwise empty.
-        """
+        """A warning if the image name is a placeholder; otherwise empty."""
         if not is_placeholder(self.name):
             return ""
-        return f"image.name {self.name} is a placeholder: no image is published. Push your own (docs/install.md)."
+        risk = "anybody could publish an image under it" if self.name == UNPUBLISHED else "it cannot be pulled"
+        return f"image.name {self.name} is a placeholder: {risk}. Set your own (docs/install.md)."
 
 
 def is_placeholder(image: str) -> bool:
-    """Return whether an image is a placeholder that cannot be pulled: the unpublished default, or one at
-    registry.example.org.
-    """
+    """Return whether an image is a placeholder: the earlier default, or one at registry.example.org."""
     return image.partition(":")[0] == UNPUBLISHED or image.startswith("registry.example.org/")
 
 

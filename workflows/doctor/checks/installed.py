@@ -115,7 +115,7 @@ def image(facts: Facts) -> Iterator[Row]:
         yield bad(*_why_not(*pods[-1]))
     elif placeholders := sorted(filter(is_placeholder, wanted)):
         fix = "set image in rollout.yaml, then capi-rollout export"
-        yield unknown(f"{placeholders[0]} is a placeholder: no image is published, so build and push your own", fix)
+        yield unknown(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
     else:
         submit = cli_hint("submit", site.clusters[0].name, "", "--watch")
         yield unknown(f"no pod has run {' '.join(sorted(wanted)) or 'the image'} yet", submit)

@@ -1,0 +1,31 @@
+"""The step image of a new config file: the one that the user names, or the one that this release was published with."""
+
+import re
+from pathlib import Path
+
+from guards import __version__
+from guards.exits import Exit
+from workflows.site import Image
+from workflows.site.installation import PLACEHOLDER
+from workflows.terminal.problem import Problem
+
+EXAMPLE = f"{PLACEHOLDER}:{__version__}"
+RELEASED = Path(__file__).with_name("released_image.txt")
+"""Holds NAME:TAG@DIGEST. Only the wheel of a release has this file: see hatch_build.py."""
+
+
+def released() -> Image | None:
+    """Return the image of this release, or None in a build from source."""
+    if not RELEASED.exists():
+        return None
+    return parse(RELEASED.read_text(encoding="utf-8").strip())
+
+
+def parse(reference: str) -> Image:
+    parts = re.fullmatch(r"([^@]+):([^:/@]+)(?:@(.+))?", reference)
+    try:
+        name, tag, digest = parts.groups() if parts else ("", "", None)
+        return Image(name=name, tag=tag, digest=digest)
+    except ValueError as error:
+        expected = f"REGISTRY/NAME:TAG[@DIGEST], such as {EXAMPLE}"
+        raise Problem(Exit.USAGE, f"--image is {reference!r}, expected {expected}") from error

@@ -1,0 +1,22 @@
+"""Ask the operator before a command changes something."""
+
+import sys
+
+import typer
+
+from guards.exits import Exit
+from workflows.terminal.problem import Problem
+
+
+def confirm(*, yes: bool) -> None:
+    """Raise Problem unless the operator agrees, or has passed --yes."""
+    if yes:
+        return
+    if not is_interactive():
+        raise Problem(Exit.USAGE, "cannot ask for confirmation: stdin is not a terminal. Next: rerun with --yes")
+    if not typer.confirm("Continue?", err=True):
+        raise Problem(Exit.REFUSED, "nothing was changed")
+
+
+def is_interactive() -> bool:
+    return bool(sys.stdin and sys.stdin.isatty())
