@@ -17,6 +17,7 @@ from workflows.exporter.command import export
 from workflows.gate import command as gate
 from workflows.init.command import EXAMPLES as INIT_EXAMPLES
 from workflows.init.command import init
+from workflows.install.command import INSTALL_EXAMPLES, UNINSTALL_EXAMPLES, install, uninstall
 from workflows.pause.command import BRAKE_EXAMPLES, RELEASE_EXAMPLES, brake, release
 from workflows.plan.command import EXAMPLES as PLAN_EXAMPLES
 from workflows.plan.command import plan
@@ -60,8 +61,7 @@ def _version(asked: bool) -> None:
     epilog=f"""\b
 examples:
   capi-rollout rehearse healthy   simulate a rollout; needs no cluster
-  capi-rollout init               create rollout.yaml
-  capi-rollout connect            give runs access to the workload cluster
+  capi-rollout install            gate the clusters of the current context
   capi-rollout export             generate overlay/ from rollout.yaml
   capi-rollout verify .           validate your manifests offline
   capi-rollout doctor             check the installation
@@ -80,6 +80,8 @@ def main(
     Debug.on = debug
 
 
+app.command(short_help="Install, or apply a changed rollout.yaml.", epilog=f"{INSTALL_EXAMPLES}\n\n{CODES}")(install)
+app.command(short_help="Remove the installation.", epilog=f"{UNINSTALL_EXAMPLES}\n\n{CODES}")(uninstall)
 app.command(short_help="Create the config file, rollout.yaml.", epilog=f"{INIT_EXAMPLES}\n\n{CODES}")(init)
 app.command(short_help="Give runs access to a workload cluster.", epilog=f"{CONNECT_EXAMPLES}\n\n{CODES}")(connect)
 

@@ -12,7 +12,7 @@ from ci.cluster.settings import BIN
 CONFIGURATION = """\
 version: 0.1
 storage: {{filesystem: {{rootdirectory: {folder}/registry}}}}
-http: {{addr: "127.0.0.1:0"}}
+http: {{addr: "127.0.0.1:{port}"}}
 """
 
 
@@ -21,10 +21,10 @@ def is_there() -> bool:
 
 
 @contextmanager
-def serving(folder: Path) -> Iterator[str]:
+def serving(folder: Path, port: int = 0) -> Iterator[str]:
     """Run a registry that stores its images in `folder`, and yield its address."""
     configuration = folder / "registry.yaml"
-    configuration.write_text(CONFIGURATION.format(folder=folder))
+    configuration.write_text(CONFIGURATION.format(folder=folder, port=port))
     arguments = [BIN / "docker-registry", "serve", configuration]
     with subprocess.Popen(arguments, stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as process:
         assert process.stderr is not None

@@ -1,6 +1,5 @@
 """The `connect` command."""
 
-import sys
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
@@ -9,6 +8,7 @@ import typer
 
 from guards.exits import Exit
 from workflows.pause.command import Yes
+from workflows.terminal.confirm import confirm
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
 from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, SiteFile, load_site, management_cluster
 from workflows.terminal.target import resolve
@@ -24,6 +24,20 @@ examples:
   capi-rollout connect --print > access.yaml   for GitOps; once it is applied:
   capi-rollout connect --store-only
   capi-rollout connect --undo"""
+WorkloadKubeconfig = Annotated[
+    str | None,
+    typer.Option(metavar="FILE", help="Your kubeconfig of the workload cluster. [default: Cluster API's Secret]"),
+]
+WorkloadContext = Annotated[
+    str | None, typer.Option(metavar="NAME", help="Your kubeconfig context of the workload cluster.")
+]
+Server = Annotated[
+    str | None,
+    typer.Option(
+        metavar="URL",
+        help="Its API server, as pods reach it. [default: the last --server, else its controlPlaneEndpoint]",
+    ),
+]
 
 
 @reported
@@ -39,20 +53,9 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     cluster_namespace: Annotated[
         str | None, typer.Option(metavar="NAME", help="Namespace of the Cluster. [default: from the config file]")
     ] = None,
-    workload_kubeconfig: Annotated[
-        str | None,
-        typer.Option(metavar="FILE", help="Your kubeconfig of the workload cluster. [default: Cluster API's Secret]"),
-    ] = None,
-    workload_context: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Your kubeconfig context of the workload cluster.")
-    ] = None,
-    server: Annotated[
-        str | None,
-        typer.Option(
-            metavar="URL",
-            help="Its API server, as pods reach it. [default: the last --server, else its controlPlaneEndpoint]",
-        ),
-    ] = None,
+    workload_kubeconfig: WorkloadKubeconfig = None,
+    workload_context: WorkloadContext = None,
+    server: Server = None,
     print_only: Annotated[
         bool, typer.Option("--print", help="Print the workload cluster's objects; contact no cluster.")
     ] = False,
@@ -89,16 +92,7 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
 def _agree(warnings: list[str], *, yes: bool) -> None:
     for each in warnings:
         say(f"warning: {each}")
-    if yes:
-        return
-    if not _is_interactive():
-        raise Problem(Exit.USAGE, "cannot ask for confirmation: stdin is not a terminal. Next: rerun with --yes")
-    if not typer.confirm("Continue?", err=True):
-        raise Problem(Exit.REFUSED, "nothing was changed")
-
-
-def _is_interactive() -> bool:
-    return bool(sys.stdin and sys.stdin.isatty())
+    confirm(yes=yes)
 
 
 def _print(accounts: tuple["Account", ...], output: Output) -> None:

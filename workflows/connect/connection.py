@@ -33,6 +33,15 @@ ATTEMPTS, PAUSE = 60, 0.25
 """How often, and how many seconds apart, to ask whether Kubernetes has issued a token or noticed a role."""
 
 
+@dataclass(frozen=True, slots=True)
+class Examined:
+    store: Store
+    wanted: list[Object]
+    live: dict[Place, Object] = field(repr=False)
+    warnings: list[str]
+    """What the operator must agree to."""
+
+
 @dataclass
 class Connector:
     workload: Workload
@@ -46,12 +55,10 @@ class Connector:
     """Whether a program has added hooks that the config does not show. Their accounts are then not just removed."""
     changes: list[str] = field(default_factory=list, init=False)
 
-    def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
-        """Create the accounts, prove that they work, and store their kubeconfigs. Return the address in those."""
+    def examine(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> Examined:
+        """Read what `connect` would change. Raises Problem if it would refuse."""
         _require_namespaces(self.workload.management, {self.home}, "the management cluster, for argo.namespace")
         store = self._store(account.secret for account in accounts)
-        chosen = server or store.server()
-        server = chosen or self.workload.endpoint()
         namespaces = {grant.namespace for account in accounts for grant in account.grants}
         _require_namespaces(client, namespaces - {""}, f"cluster {self.workload}, where the config file needs rights")
         wanted = [] if store_only else objects.objects_of(accounts)
@@ -59,8 +66,16 @@ class Connector:
         _require_ours(wanted, live)
         admin = objects.admin_warnings(() if store_only else accounts, live)
         unknown = _removed_accounts(wanted, live) if self.may_lack_hooks else ()
-        if warnings := [*admin, *unknown, *store.warnings(account.secret for account in accounts)]:
-            self.agree(warnings)
+        return Examined(store, wanted, live, [*admin, *unknown, *store.warnings(each.secret for each in accounts)])
+
+    def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
+        """Create the accounts, prove that they work, and store their kubeconfigs. Return the address in those."""
+        found = self.examine(client, accounts, store_only=store_only)
+        store, wanted, live = found.store, found.wanted, found.live
+        chosen = server or store.server()
+        server = chosen or self.workload.endpoint()
+        if found.warnings:
+            self.agree(found.warnings)
         self._apply(client, objects.additions(wanted, live))
         kubeconfigs, unreached = {}, ""
         for account in accounts:

@@ -18,6 +18,11 @@ from workflows.terminal.problem import Problem
 from workflows.terminal.target import Target
 
 
+def require_url(server: str | None) -> None:
+    if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
+        raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
+
+
 @dataclass(frozen=True, slots=True)
 class Request:
     site: Site
@@ -43,6 +48,13 @@ class Request:
     def accounts(self) -> tuple[Account, ...]:
         return accounts_of(self.site, self.cluster) if self.cluster else ()
 
+    def storage_notes(self, workload: Client) -> list[str]:
+        """Return the notes on storage in the workload cluster that the config file does not cover."""
+        if self.cluster is None or not self.site.enforces(self.cluster):
+            return []
+        found = detect(workload, entries_of(self.site, self.cluster))
+        return list(found.notes(held=self.site.preconditions.local_volumes))
+
     def run(  # noqa: PLR0913 - the flags of the command
         self,
         management: Client,
@@ -54,8 +66,7 @@ class Request:
         tell: Callable[[str], None],
     ) -> dict[str, Any]:
         """Return the document of `-o json`. `access` is the operator's kubeconfig and context of the cluster."""
-        if server is not None and not re.fullmatch(r"https://[-\w.:\[\]]+(/[-\w./]*)?", server, re.ASCII):
-            raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
+        require_url(server)
         workload = Workload(management, self.namespace, self.name)
         connector = Connector(workload, self.home, agree, tell, self.may_lack_hooks)
         notes: list[str] = []
@@ -64,9 +75,7 @@ class Request:
         else:
             with workload.opened(*access) as client:
                 server = connector.connect(client, self.accounts, server, store_only=store_only)
-                found = detect(client, entries_of(self.site, self.cluster))
-            enforced = self.site.enforces(self.cluster)
-            notes += found.notes(held=self.site.preconditions.local_volumes) if enforced else ()
+                notes += self.storage_notes(client)
         for note in notes:
             tell(f"{workload}: {note}")
         accounts = [

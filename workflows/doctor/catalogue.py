@@ -45,6 +45,8 @@ class Check:
     look: str
     """A command with which the user can inspect this manually."""
     find: Callable[[Facts], Iterator[Row]]
+    settles: bool = False
+    """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
 
 
 def _accounts(facts: Facts) -> Iterator[Row]:
@@ -81,7 +83,7 @@ CHECKS = (
         "kubectl get clusters -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
         providers.clusters,
     ),
-    Check("cluster-api", "Cluster API 1.11 or newer", _DEPLOYMENTS, programs.cluster_api),
+    Check("cluster-api", "Cluster API 1.11 or newer", _DEPLOYMENTS, programs.cluster_api, settles=True),
     Check(
         "talos-providers",
         "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs",
@@ -133,6 +135,7 @@ CHECKS = (
         "each ServiceAccount exists and has the permissions of the exported Roles",
         "kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
         _accounts,
+        settles=True,
     ),
     Check(
         "template",
@@ -146,6 +149,7 @@ CHECKS = (
         "enforce mode: Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect",
         "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         gate.if_enforced(gate.policy, gate.namespace_label, gate.runs_grant, gate.live),
+        settles=True,
     ),
     Check(
         "gate-provider",
@@ -159,6 +163,7 @@ CHECKS = (
         "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool",
         "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         protection.pools,
+        settles=True,
     ),
     Check(
         "gate-overrides",
@@ -196,12 +201,14 @@ CHECKS = (
         "EventBus, Sensor and EventSource are ready",
         "kubectl get eventbus,sensors,eventsources,pods -A",
         trigger.parts,
+        settles=True,
     ),
     Check(
         "last-event",
         "the latest change of each control plane has started its run",
         "kubectl get workflows -A -l capi-rollout/cluster",
         trigger.last_event,
+        settles=True,
     ),
     Check(
         "credentials",

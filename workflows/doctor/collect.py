@@ -76,7 +76,7 @@ def look(client: Client, site: Site) -> Facts:
         for each in site.clusters
     }
     many = {
-        (kind, namespace): _answer(partial(client.list, kind, namespace, labels, dict))
+        (kind, namespace): _answer(partial(_listed, client, kind, namespace, labels))
         for kind, namespace, labels in (*_many(site), *_control_planes(site, clusters.values()))
     }
 
@@ -109,6 +109,11 @@ def look(client: Client, site: Site) -> Facts:
             for c in filter(site.protects, site.clusters)
         },
     )
+
+
+def _listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Object]:
+    """Return the objects with their `kind`, which the API server omits in lists of its built-in kinds."""
+    return client.list(kind, namespace, labels, lambda each: {"kind": kind.name} | each)
 
 
 def _prove_gate(client: Client, namespace: str, name: str) -> Proof:

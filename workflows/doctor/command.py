@@ -1,13 +1,16 @@
 """The `capi-rollout doctor` command: it runs the installation checks, prints the results and sets the exit code."""
 
 import shutil
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from guards.exits import Exit
 from workflows.terminal.console import Output, emit, reported, say
 from workflows.terminal.options import SITE, Context, Kubeconfig, SiteFile, load_site, management_cluster
+
+if TYPE_CHECKING:
+    from workflows.doctor.table import Findings
 
 EXAMPLES = """\b
 examples:
@@ -32,20 +35,25 @@ def doctor(
     from workflows.doctor.catalogue import examine
     from workflows.doctor.collect import look
     from workflows.doctor.rows import Mark
-    from workflows.doctor.table import document, lines
+    from workflows.doctor.table import document, marked, summary
 
     of = load_site(site or SITE)
     with management_cluster(kubeconfig, context) as client:
         findings = list(examine(look(client, of)))
-    wrong = dict.fromkeys(check.name for check, row in findings if row.mark is Mark.BAD)
-    unseen = dict.fromkeys(check.name for check, row in findings if row.mark is Mark.UNKNOWN)
-    width = min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST)
+    wrong = marked(findings, Mark.BAD)
     emit(
         {"context": client.connection.context, "server": client.connection.server, "checks": document(findings)},
         output,
-        table="\n".join(typer.style(text, fg=colour or None) for text, colour in lines(findings, width)),
+        table=coloured(findings),
         name="\n".join(wrong),
     )
-    say(f"{len({check.name for check, _ in findings})} checks: {len(wrong)} failed, {len(unseen)} not verified")
+    say(summary(findings))
     if wrong:
         raise typer.Exit(Exit.REFUSED)
+
+
+def coloured(findings: "Findings") -> str:
+    from workflows.doctor.table import lines
+
+    width = min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST)
+    return "\n".join(typer.style(text, fg=colour or None) for text, colour in lines(findings, width))

@@ -40,6 +40,16 @@ def _wrapped(text: str, width: int) -> list[str]:
     return wrap(printable(text, LONGEST), max(width - len(MARGIN), 20), break_long_words=False, break_on_hyphens=False)
 
 
+def marked(findings: Findings, mark: Mark) -> list[str]:
+    """Return the names of the checks that have a row with this mark."""
+    return list(dict.fromkeys(check.name for check, row in findings if row.mark is mark))
+
+
+def summary(findings: list[tuple[Check, Row]]) -> str:
+    failed, unseen = marked(findings, Mark.BAD), marked(findings, Mark.UNKNOWN)
+    return f"{len({check.name for check, _ in findings})} checks: {len(failed)} failed, {len(unseen)} not verified"
+
+
 def next_command(check: Check, row: Row) -> str:
     return row.next or check.look
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from guards.shared.naming import policy_name
 from guards.shared.text import did_you_mean
 from workflows.exporter.changes import Change
+from workflows.exporter.overlay import ROOT
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
@@ -30,11 +31,7 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
     """
     for change in changes:
         if change.path.name == CRD_FILE and change.old is None:
-            yield (
-                "Enforce mode: unless you use Argo CD, Flux or `init --install-crd`, install the CRD before the rest: "
-                f"kubectl apply -f {shlex.quote(str(root / change.path))} && "
-                f"kubectl wait --for condition=Established crd/{crd.NAME}"
-            )
+            yield crd_first(root)
         for prefix, effect in _UNBOUND.items() if change.path.name == POLICY_FILE else ():
             if removed := _bindings(prefix, change.old) - _bindings(prefix, change.new):
                 delete = f"kubectl delete validatingadmissionpolicybinding {' '.join(sorted(removed))}"
@@ -43,6 +40,14 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
                 yield f"{effect.format(names)} {undo} Unless your GitOps tool prunes: {delete}"
     yield from _unknown_workers(site)
     yield from _misspelt_exemptions(site)
+
+
+def crd_first(root: Path) -> str:
+    path = shlex.quote(str(root / ROOT / "capi-rollout" / CRD_FILE))
+    return (
+        "Enforce mode: unless you use Argo CD, Flux or `capi-rollout install`, install the CRD before the rest: "
+        f"kubectl apply -f {path} && kubectl wait --for condition=Established crd/{crd.NAME}"
+    )
 
 
 def _bindings(prefix: str, text: str | None) -> set[str]:

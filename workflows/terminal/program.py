@@ -8,8 +8,8 @@ from pathlib import Path
 from guards.shared.cli_hints import MODULE, PROGRAM
 
 _VERBS = (
-    "approve|brake|connect|doctor|drill|explain|export|gate open|gate close|gate skip|init|plan|rehearse|release|"
-    "report|runs|schema|status|stop|submit|verify|watch"
+    "approve|brake|connect|doctor|drill|explain|export|gate open|gate close|gate skip|init|install|plan|rehearse|"
+    "release|report|runs|schema|status|stop|submit|uninstall|verify|watch"
 )
 OWN_COMMAND = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE}) (?=(?:{_VERBS})(?![\w-]))"
 """Regex that finds the program name in a suggested command, such as `capi-rollout` in `capi-rollout status`.

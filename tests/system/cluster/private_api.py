@@ -13,25 +13,25 @@ LOOPBACK = "127.0.0.1"
 
 
 @contextmanager
-def private_api(folder: Path) -> Iterator[Path]:
-    """Run etcd and kube-apiserver on free loopback ports, and yield an admin kubeconfig.
+def private_api(folder: Path, address: str = LOOPBACK) -> Iterator[Path]:
+    """Run etcd and kube-apiserver on free ports, and yield an admin kubeconfig.
 
-    Data and logs go into `folder`.
+    Data and logs go into `folder`. In the test cluster's network namespace, its Node's `address` lets pods connect.
     """
     pki = folder / "pki"
-    subprocess.run([HERE / "pki.sh", pki, LOOPBACK, "none"], check=True)
+    subprocess.run([HERE / "pki.sh", pki, address, "none"], check=True)
     client, peer, port = _free_ports(3)
     clients, peers = f"http://{LOOPBACK}:{client}", f"http://{LOOPBACK}:{peer}"
     etcd = f"""--name local --data-dir {folder / "etcd"} --unsafe-no-fsync --log-level warn
         --listen-client-urls {clients} --advertise-client-urls {clients}
         --listen-peer-urls {peers} --initial-advertise-peer-urls {peers} --initial-cluster local={peers}"""
-    apiserver = f"""--etcd-servers={clients} --bind-address={LOOPBACK} --secure-port={port}
-        --advertise-address={LOOPBACK} --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/24
+    apiserver = f"""--etcd-servers={clients} --bind-address={address} --secure-port={port}
+        --advertise-address={address} --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/24
         --tls-cert-file={pki}/apiserver.crt --tls-private-key-file={pki}/apiserver.key --client-ca-file={pki}/ca.crt
         --service-account-issuer=https://kubernetes.default.svc.cluster.local --authorization-mode=RBAC
         --service-account-key-file={pki}/sa.pub --service-account-signing-key-file={pki}/sa.key"""
     kubeconfig = folder / "kubeconfig"
-    kubeconfig.write_text((pki / "admin.kubeconfig").read_text().replace(f"{LOOPBACK}:6443", f"{LOOPBACK}:{port}"))
+    kubeconfig.write_text((pki / "admin.kubeconfig").read_text().replace(f"{LOOPBACK}:6443", f"{address}:{port}"))
     with _running("etcd", etcd, folder), _running("kube-apiserver", apiserver, folder) as server:
 
         def ready() -> bool:

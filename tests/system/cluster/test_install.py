@@ -1,16 +1,14 @@
-"""Tests that the commands of docs/install.md, each run in a clean shell, lead to an enforced rollout.
+"""From a release on loopback, the README's commands lead from an empty folder to a gated cluster, and back.
 
-Docker Hub is unreachable, so `scripts/image` builds the image without a container engine, for one architecture. `init`
-is limited to one workload cluster, because other tests share the management cluster. `connect` is left out, because the
-in-memory workload cluster serves neither ServiceAccounts nor volumes; test_connect.py covers it.
+`install` is limited to one Cluster, because other tests share the management cluster, and it reaches that Cluster's
+stand-in by flags. The controllers here have no Deployments, so test_install_steps.py covers the sync period.
 """
 
-import os
+import json
 import re
-import shlex
 import subprocess
-import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,94 +16,120 @@ import pytest
 import yaml
 
 from ci.cluster import images, network, pods
-from ci.cluster.settings import BIN, pins
-from ci.image import build, debian
+from ci.cluster.settings import pins
 from tests.support import registry
+from tests.support.release import Shell, new_shell, released
 from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
+from tests.system.cluster.gate.layout import Layout
 from tests.system.cluster.gate.provision import without_installation
-from tests.system.cluster.management import LONGEST, ROOT, Management, Run, wait_for, whoami
+from tests.system.cluster.management import ROOT, Management, Run, played_well
+from tests.system.cluster.stand_in import stand_in
+from workflows.init.image import parse
+from workflows.manifests.admission import objects
+from workflows.site import load
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(2400)]
 
-PAGE = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-INSTALL, _, INIT, _, EXPORT, APPLY = re.findall(r"```sh\n(pipx .*?)\n```", PAGE, re.DOTALL)[0].splitlines()
-(PUSH,) = re.findall(r"`(scripts/image --push [^`]+)`", PAGE)
-DOWNLOADS = re.compile(r"PIP_\w+|SSL_CERT_\w+|(?i:(https?|no)_proxy)")
-"""The pattern of the environment variable names that pip may need to reach its package index."""
+README = (ROOT / "README.md").read_text(encoding="utf-8")
+(COMMANDS,) = re.findall(r"```sh\n(pipx install capi-rollout.*?)```", README, re.DOTALL)
+PIPX, INSTALL, DRILL = (line.partition("#")[0].strip() for line in COMMANDS.splitlines())
+OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
+OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 
 
 @dataclass(frozen=True)
-class Shell:
-    home: Path
-    variables: dict[str, str]
-
-    def __call__(self, command: str, folder: str = "gitops") -> subprocess.CompletedProcess[str]:
-        clean = ["env", "-i", *(f"{name}={value}" for name, value in self.variables.items()), "sh", "-ec", command]
-        done = subprocess.run(clean, cwd=self.home / folder, capture_output=True, text=True, timeout=LONGEST)
-        print(f"$ {command}\n{done.stdout}{done.stderr}", flush=True)
-        assert done.returncode == 0, f"{command}: exit code {done.returncode}"
-        return done
+class User:
+    shell: Shell
+    image: str
 
 
-@pytest.fixture
-def shell(management: Management, tmp_path: Path) -> Iterator[Shell]:
-    """Yield a clean shell whose new home has pipx, a clone of the last commit and an empty GitOps folder, with a local
-    image registry.
-    """
-    (tmp_path / "gitops").mkdir()
-    for cached in (*build.CACHE.parent.glob("venv-*"), *build.CACHE.glob("debian-*"), *build.CACHE.glob("libraries-*")):
-        link = tmp_path / ".cache/capi-rollout" / cached.relative_to(build.CACHE.parent)
-        link.parent.mkdir(parents=True, exist_ok=True)
-        link.symlink_to(cached)
-    with registry.serving(tmp_path) as address:
-        variables = {name: value for name, value in os.environ.items() if DOWNLOADS.fullmatch(name)} | {
-            "HOME": str(tmp_path),
-            "PATH": f"{tmp_path}/.local/bin:{BIN}:/usr/local/bin:/usr/bin:/bin",
-            "PIP_COMPILE": "false",  # most of the installation time
-            "KUBECONFIG": str(management.kubeconfig),
-            "REPO": (tmp_path / "clone").as_uri(),
-            "IMAGE": f"{address}/capi-rollout/guards:{tmp_path.name}",
-        }
-        typed, python = Shell(tmp_path, variables), shlex.quote(sys.executable)
-        with network.outside():
-            typed(f"git clone --quiet {shlex.quote(str(ROOT))} clone && clone/scripts/image --help > /dev/null", ".")
-            typed(f"{python} -m venv pipx && pipx/bin/pip install --quiet pipx", ".")
-            typed("mkdir -p .local/bin && ln -s ~/pipx/bin/pipx .local/bin", ".")
-        yield typed
-
-
-def adapt_to_the_test_cluster(management: Management, config: Path) -> None:
-    """Use the local talosctl image, and name the user of the core controller, which does not run in a pod here."""
-    pods.import_images([images.talosctl_archive()])
-    settings = yaml.safe_load(config.read_text())
-    settings["preconditions"]["talosctl"] = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
-    del settings["preconditions"]["localVolumes"]
-    config.write_text(yaml.safe_dump(settings | {"clusterApiUser": whoami(management)}))
-
-
-@pytest.mark.parametrize("source", ["git", "wheel"])
-def test_documented_install_commands_lead_to_an_enforced_rollout(
-    management: Management, shell: Shell, source: str
-) -> None:
+@pytest.fixture(scope="module")
+def user(management: Management, tmp_path_factory: pytest.TempPathFactory) -> Iterator[User]:
+    """Yield a user who has installed the CLI from the release's index. The Node can pull from its registry."""
     with network.outside():
-        if source == "wheel":
-            shell("pipx/bin/pip wheel --quiet --no-deps ./clone", ".")
-        shell(INSTALL if source == "git" else "pipx install ~/*.whl")
-    shell(f"{PUSH} --arch {debian.HOST}", "clone")
-    with without_installation(management, {CP: 3, WEB: 1}) as namespace:
-        shell(f"{INIT} --cluster {namespace}/{CLUSTER} --namespace {namespace}")
-        adapt_to_the_test_cluster(management, shell.home / "gitops/rollout.yaml")
-        shell(EXPORT)
-        shell(APPLY)
+        shell = new_shell(tmp_path_factory.mktemp("home"))
+        with released(shell) as image:
+            shell(PIPX)
+    shell.variables["KUBECONFIG"] = str(management.kubeconfig)
+    with registry.serving(shell.home, int(image.partition("/")[0].rpartition(":")[2])):
+        yield User(shell, image)
 
-        wait_for("a live gate", lambda: "admission-gate" not in shell("capi-rollout doctor -o name || :").stdout, 60, 5)
-        with judging(management.api, namespace, CLUSTER) as judge:
-            lab = Lab(management, namespace, shell.home / "gitops/rollout.yaml", {}, judge)
+
+@contextmanager
+def another_installation(management: Management) -> Iterator[None]:
+    """Keep a RolloutPermit, so that `uninstall` cannot delete the CRD just before another test needs it."""
+    definition, head = objects.definition(), {"name": "capi-rollout-another", "namespace": "kube-public"}
+    management.apply(json.dumps(definition))
+    management.kubectl("wait", "--for=condition=Established", f"crd/{definition['metadata']['name']}")
+    version = f"{definition['spec']['group']}/{definition['spec']['versions'][0]['name']}"
+    management.apply(json.dumps({"apiVersion": version, "kind": "RolloutPermit", "metadata": head}))
+    yield
+    management.kubectl("-n", head["namespace"], "delete", "rolloutpermit", head["name"])  # fails if it is gone
+
+
+def provide_talosctl(config: Path) -> None:
+    """Give the local talosctl image the published name that the config file uses."""
+    if image := load(config).preconditions.talosctl:
+        pods.import_images([images.talosctl_archive()])
+        local = f"{images.TALOSCTL}:{pins()['TALOSCTL_VERSION']}"
+        subprocess.run([*pods.CTR, "images", "tag", "--force", local, image.reference], check=True)
+
+
+def inventory(management: Management, namespace: str, workload: Path) -> set[str]:
+    listed = management.kubectl("get", OURS, "-n", namespace, "-o", "name").split()
+    found = {each for each in listed if "capi-" in each and (namespace in each or not each.startswith(("clus", "val")))}
+    kinds = "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings"
+    return found | {*management.kubectl(f"--kubeconfig={workload}", "get", kinds, "-A", "-o", "name").split()}
+
+
+@pytest.mark.parametrize("provider", ["talos", pytest.param("kubeadm", marks=pytest.mark.deep)])
+def test_three_commands_gate_a_cluster_whose_six_machines_then_roll_and_uninstall_leaves_nothing(
+    management: Management, user: User, provider: str, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    def play() -> None:
+        folder = tmp_path_factory.mktemp(provider)
+        with (
+            without_installation(management, {CP: 3, WEB: 3}, Layout(provider)) as namespace,
+            stand_in(management, namespace, folder / "workload") as (workload, server),
+            judging(management.api, namespace, CLUSTER) as judge,
+        ):
+            (gitops := folder / "gitops").mkdir()
+            before = inventory(management, namespace, workload)
+            route = f"--workload-kubeconfig {workload} --yes"
+            user.shell(f"{INSTALL} --cluster {namespace}/{CLUSTER} -n {namespace} --server {server} {route}", gitops)
+            assert yaml.safe_load((gitops / "rollout.yaml").read_text())["image"] == parse(user.image).model_dump()
+            provide_talosctl(gitops / "rollout.yaml")
+            user.shell(DRILL, gitops)
+
+            lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, provider)
             lab.commit(1, CP, WEB)
             lab.assert_held()
-            name = shell(f"capi-rollout submit --cluster {CLUSTER} -o name").stdout.strip().split("/")[-1]
-            lab.finish(Run(management, name, namespace))
-            assert (lab.available(CP, 1), lab.available(WEB, 1), len(lab.seen.grants)) == (3, 1, 4)
-        used = {each["image"] for pod in management.list("pods", namespace) for each in pod["spec"]["containers"]}
-        assert shell.variables["IMAGE"] in used
+            assert "outdated" in user.shell(f"capi-rollout uninstall {route}", gitops, code=3).stderr
+            roll(user, lab)
+
+            user.shell(f"capi-rollout uninstall {route}", gitops)
+            assert inventory(management, namespace, workload) == before
+
+    with another_installation(management):
+        played_well(play)
+
+
+def roll(user: User, lab: Lab) -> None:
+    folder, log = lab.site.parent, lab.site.parent.parent / "watch.log"
+    name = user.shell("capi-rollout submit -o name", folder).stdout.strip().split("/")[-1]
+    with log.open("w") as file:
+        pipes = {"stdout": file, "stderr": subprocess.STDOUT}
+        watch = subprocess.Popen(["capi-rollout", "watch"], cwd=folder, env=user.shell.variables, **pipes)
+    try:
+        lab.finish(Run(lab.management, name, lab.namespace))
+        assert watch.wait(120) == 0
+    finally:
+        watch.kill()
+        watch.wait()
+        print(f"$ capi-rollout watch\n{log.read_text()}")
+    assert (lab.available(CP, 1), lab.available(WEB, 1), len(lab.seen.departures)) == (3, 3, 6)
+    report = user.shell("capi-rollout report", folder).stdout
+    assert all(machine in report for pool in (CP, WEB) for machine in lab.machines(pool))
+    templates = lab.management.get("workflowtemplates", "capi-rollout-orchestrator", lab.namespace)["spec"]["templates"]
+    assert {each["script"]["image"] for each in templates if "script" in each} == {user.image}

@@ -126,7 +126,7 @@ def test_right_that_amounts_to_admin_is_asked_for_once(world: World) -> None:
 def test_on_a_terminal_the_question_defaults_to_no(
     world: World, monkeypatch: pytest.MonkeyPatch, answer: str, code: int
 ) -> None:
-    monkeypatch.setattr("workflows.connect.command._is_interactive", lambda: True)
+    monkeypatch.setattr("workflows.terminal.confirm.is_interactive", lambda: True)
     world.configure(hooks=hooks(EXEC))
     assert world.run("connect", answer=answer).exit_code == code
     assert bool(world.writes) == (code == 0)

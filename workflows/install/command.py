@@ -1,0 +1,119 @@
+"""The `install` and `uninstall` commands."""
+
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from guards.exits import Exit
+from workflows.connect.command import Server, WorkloadContext, WorkloadKubeconfig
+from workflows.doctor.command import coloured
+from workflows.init.command import StepImage
+from workflows.pause.command import Yes
+from workflows.terminal.console import Output, Problem, emit, reported, say
+from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, load_site, management_cluster
+
+if TYPE_CHECKING:
+    from guards.kube.api.client import Client
+    from workflows.site import Site
+
+INSTALL_EXAMPLES = """\b
+examples:
+  capi-rollout install
+  capi-rollout install --image "$IMAGE"    with a build from source
+  capi-rollout install --no-apply          with Argo CD or Flux
+  capi-rollout install --cluster lab --workload-context admin@lab"""
+UNINSTALL_EXAMPLES = """\b
+examples:
+  capi-rollout uninstall
+  capi-rollout uninstall --no-connect    if a workload cluster cannot be reached"""
+
+Connects = Annotated[bool, typer.Option("--connect/--no-connect", help="Change the accounts in workload clusters.")]
+
+
+@reported
+def install(  # noqa: PLR0913 - a parameter is a flag
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    namespace: Namespace = None,
+    site: Annotated[Path, typer.Option(metavar="FILE", help="Config file; created if it does not exist.")] = SITE,
+    cluster: Annotated[
+        str | None, typer.Option(metavar="[NAMESPACE/]NAME", help="Include only this Cluster in a new config file.")
+    ] = None,
+    image: StepImage = None,
+    workload_kubeconfig: WorkloadKubeconfig = None,
+    workload_context: WorkloadContext = None,
+    server: Server = None,
+    connects: Connects = True,
+    applies: Annotated[bool, typer.Option("--apply/--no-apply", help="Apply the manifests with kubectl.")] = True,
+    shortens: Annotated[
+        bool, typer.Option("--sync-period/--no-sync-period", help="Set Cluster API's sync period to 1m.")
+    ] = True,
+    yes: Yes = False,
+) -> None:
+    """Install the orchestrator: write rollout.yaml, export and apply its manifests, connect the workload clusters,
+    shorten Cluster API's sync period, and check the result.
+
+    Shows these changes first, and asks. Repeat it after a failure, and after you change rollout.yaml or a hook.
+    """
+    from workflows.init.image import parse
+    from workflows.install import access, config, setup, steps
+
+    if not site.parent.is_dir():
+        raise Problem(Exit.USAGE, f"{site.parent} is not a folder. Next: create it, or correct --site")
+    asked = config.Asked(site, None if image is None else parse(image), cluster, namespace, applies, shortens)
+    route = access.Route(workload_kubeconfig or (kubeconfig if workload_context else None), workload_context, server)
+    with management_cluster(kubeconfig, context) as client:
+        found = setup.prepare(client, asked, route if connects else None, kubeconfig)
+        if found.steps:
+            steps.carry_out(found.steps, found.notes, yes=yes)
+        else:
+            say("\n".join([*found.notes, "There is nothing to change."]))
+        if applies:
+            _check(client, found.site)
+    commit = f"commit the files in {site.parent.absolute()}, without a change to machines"
+    if applies:
+        say(f"Installed. Next: {commit}")
+    else:
+        doctor = "capi-rollout doctor" + ("" if site == SITE else f" --site {shlex.quote(str(site))}")
+        say(f"Nothing is gated until the manifests are applied. Next: {commit}; after the sync, {doctor}")
+
+
+def _check(client: "Client", site: "Site") -> None:
+    from workflows.doctor.rows import Mark
+    from workflows.doctor.table import marked, summary
+    from workflows.install import setup
+
+    say("Checking the installation, which may take a minute to start")
+    findings = setup.check(client, site)
+    if to_read := [(check, row) for check, row in findings if row.mark is not Mark.GOOD]:
+        emit(None, Output.TABLE, table=coloured(to_read), name="")
+    say(summary(findings))
+    if failed := marked(findings, Mark.BAD):
+        cause = f"the manifests are applied, but these checks failed: {', '.join(failed)}"
+        raise Problem(Exit.REFUSED, f"{cause}. Next: the commands above, then repeat this one")
+
+
+@reported
+def uninstall(  # noqa: PLR0913 - a parameter is a flag
+    kubeconfig: Kubeconfig = None,
+    context: Context = None,
+    site: Annotated[Path, typer.Option(metavar="FILE", help="Config file of the installation.")] = SITE,
+    workload_kubeconfig: WorkloadKubeconfig = None,
+    workload_context: WorkloadContext = None,
+    connects: Connects = True,
+    yes: Yes = False,
+) -> None:
+    """Remove the gate and all else that `install` put into the clusters, with the records of past runs.
+
+    Refuses while a run is active, or the gate holds a change. Shows the deletions first, and asks. Your files stay.
+    """
+    from workflows.install import access, removal, steps
+
+    loaded = load_site(site)
+    route = access.Route(workload_kubeconfig or (kubeconfig if workload_context else None), workload_context)
+    with management_cluster(kubeconfig, context) as client:
+        steps.carry_out(removal.prepare(client, loaded, route if connects else None), (), yes=yes)
+    folders = "overlay/install, and argo-workflows and capi-rollout in overlay/management"
+    say(f"Uninstalled. Next: remove {site} from git, and its generated files in {folders}")

@@ -1,0 +1,104 @@
+"""The config file of an installation: the one that exists, or the one that `init` would write."""
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from guards.exits import Exit
+from guards.kube.api.client import Client
+from guards.kube.ports import Object
+from guards.shared.durations import parse_duration
+from workflows.doctor.checks import sync_period
+from workflows.init import config_file, found, image, register, text
+from workflows.install.steps import Step
+from workflows.site import Image, Site
+from workflows.terminal.options import load_site
+from workflows.terminal.problem import Problem
+
+NO_IMAGE = """\
+this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one
+  docker buildx build --platform linux/amd64,linux/arm64 -f ci/image/Containerfile -t "$IMAGE" --push .
+and repeat this command with --image "$IMAGE\""""
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """The flags that describe the config file."""
+
+    path: Path
+    image: Image | None
+    cluster: str | None
+    namespace: str | None
+    applies: bool
+    shortens_sync_period: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Config:
+    site: Site
+    steps: tuple[Step, ...]
+    """The step that writes the file, if it is new."""
+    notes: tuple[str, ...]
+
+
+def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
+    step_image = asked.image or image.released()
+    if step_image is None:
+        raise Problem(Exit.USAGE, NO_IMAGE)
+    clusters = config_file.clusters(client, controllers, asked.cluster)
+    runs = found.runs(client, controllers, asked.namespace)
+    period = sync_period.detect(controllers, (each.provider for each in clusters if each.enforce))
+    if period and asked.shortens_sync_period and any(each.enforce for each in clusters):
+        period = min(period, parse_duration(sync_period.RECOMMENDED))
+    bundle = asked.applies or register.is_established(client)
+    content = text.site(runs, clusters, step_image, bundle=bundle, sync_period=period)
+    with TemporaryDirectory() as folder:
+        draft = Path(folder, asked.path.name)
+        draft.write_text(content, encoding="utf-8")
+        site = load_site(draft, for_export=True)
+    write = partial(config_file.write, asked.path, content)
+    step = Step(f"Write {asked.path}", write, tuple(_described(site)))
+    notes = [f"{each}: {note}" for each in clusters for note in each.notes]
+    return Config(site, (step,), (*notes, *runs.notes))
+
+
+def _described(site: Site) -> Iterator[str]:
+    for each in site.clusters:
+        mode = "enforce" if site.enforces(each) else "watch"
+        yield f"cluster {each.namespace}/{each.name}: {site.provider_of(each)}, {mode} mode"
+    yield f"runs in namespace {site.argo.namespace}, with the image {site.image.reference}"
+
+
+def existing(client: Client, controllers: list[Object], asked: Asked) -> Config:
+    """Return the config file as it is. It is the user's, so a flag that contradicts it is an error."""
+    site = load_site(asked.path, for_export=True)
+    if contradiction := next(_contradictions(site, asked), None):
+        raise Problem(Exit.USAGE, f"{asked.path} {contradiction}")
+    # The notes propose an exemption for each pool that runs would refuse, so they are moot once there is one.
+    noted = {(each.namespace, each.name) for each in site.clusters if not each.exempt.keys}
+    clusters = [each for each in found.clusters(client, controllers) if (each.namespace, each.name) in noted]
+    return Config(site, (), tuple(f"{each}: {note}" for each in clusters for note in each.notes))
+
+
+def _contradictions(site: Site, asked: Asked) -> Iterator[str]:
+    released = image.released()
+    if asked.image and asked.image.reference != site.image.reference:
+        yield f"has the image {site.image.reference}. Next: omit --image, or set {_key(asked.image)}"
+    if not asked.image and released and released.name == site.image.name and released.tag != site.image.tag:
+        yield f"has the image of release {site.image.tag}, and this is {released.tag}. Next: set {_key(released)}"
+    names = [name for each in site.clusters for name in (each.name, f"{each.namespace}/{each.name}")]
+    if asked.cluster and asked.cluster not in names:
+        yield f"does not list the cluster {asked.cluster}. Next: add it to `clusters`, or omit --cluster"
+    if asked.namespace and asked.namespace != site.argo.namespace:
+        yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"
+    if asked.applies and site.secrets:
+        yield "has `secrets`, which kubectl would omit. Next: pass --no-apply, and let Argo CD apply the manifests"
+    if asked.applies and not site.bundle:
+        yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
+
+
+def _key(wanted: Image) -> str:
+    return f"image: {json.dumps(wanted.model_dump(exclude_none=True))}"

@@ -1,0 +1,106 @@
+"""The steps that export the manifests and apply them."""
+
+import shlex
+import shutil
+import subprocess
+from functools import partial
+from pathlib import Path
+
+from guards.exits import Exit
+from guards.kube.access import ROLLOUT_PERMIT
+from guards.kube.api.client import Client
+from guards.kube.api.service_account import IN_CLUSTER
+from guards.kube.errors import NotServed
+from workflows.exporter.files import Exported, HandWritten, OtherImage, Unreadable, Unwritable, export_to
+from workflows.exporter.gate_notes import crd_first
+from workflows.exporter.overlay import BUNDLE
+from workflows.exporter.programs import OfAProgram
+from workflows.init import register
+from workflows.install import objects
+from workflows.install.steps import Step
+from workflows.site import Site, SiteError
+from workflows.terminal.console import Problem, say
+from workflows.terminal.options import load_site
+
+TIMEOUT = 300
+"""The seconds after which kubectl counts as hung."""
+
+
+def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], list[str]]:
+    """Return the step that writes the files, unless they are up to date, and the notes of `export`."""
+    found = _export(site, path.parent, check=True)
+    if not found.has_image:
+        raise Problem(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
+    todos = [each.text().rstrip() for each in found.todos]
+    if todos and applies:  # kubectl would install only a part
+        raise Problem(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
+    notes = [*todos, *found.notes, found.validation, *found.not_checked, found.placeholder]
+    notes = [each for each in notes if each and each != crd_first(path.parent)]  # `_apply` does that
+    if not found.changes:
+        return [], notes
+
+    def write() -> None:
+        _export(load_site(path, for_export=True), path.parent, check=False)
+
+    if all(each.old is None for each in found.changes):
+        details: tuple[str, ...] = (f"create {len(found.changes)} files",)
+    else:
+        details = tuple(f"{each.verb} {each.path}" for each in found.changes)
+    return [Step(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
+
+
+def _export(site: Site, root: Path, *, check: bool) -> Exported:
+    try:
+        return export_to(site, root, check=check, image=False, only=None, is_cli=True)
+    except SiteError as error:
+        raise Problem(Exit.USAGE, str(error)) from error
+    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
+        raise Problem(Exit.REFUSED, str(error)) from error
+
+
+def apply_step(client: Client, site: Site, root: Path, kubeconfig: str | None) -> Step:
+    if not shutil.which("kubectl"):
+        raise Problem(Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply")
+    wanted = objects.exported(site)
+    missing = [each for each in wanted if not _exists(client, each)]
+    details = [f"create {line}" for line in objects.by_kind(missing)]
+    if len(missing) < len(wanted):
+        details.append(f"update {len(wanted) - len(missing)} existing objects, where they differ from the files")
+    run = partial(_apply, client, site, root / BUNDLE, kubeconfig)
+    return Step(f"Apply {root / BUNDLE} to the management cluster", run, tuple(details))
+
+
+def _exists(client: Client, reference: objects.Reference) -> bool:
+    try:
+        return objects.get(client, reference) is not None
+    except NotServed as error:
+        if reference.kind == ROLLOUT_PERMIT.name:  # this step creates its CRD
+            return False
+        advice = "install that controller, or turn off the key in the config file that needs it"
+        raise Problem(error.exit, f"{error} Nothing was changed. Next: {advice}") from error
+
+
+def _apply(client: Client, site: Site, folder: Path, kubeconfig: str | None) -> None:
+    built = _kubectl(["kustomize", str(folder.absolute())])
+    if site.enforced:
+        register.install(client)
+    where = ["--kubeconfig", kubeconfig] if kubeconfig else []
+    if client.connection.context != IN_CLUSTER:  # the context that was shown, even if the current one has changed
+        where += ["--context", client.connection.context]
+    _kubectl([*where, "apply", "-f", "-"], built)
+
+
+def _kubectl(arguments: list[str], given: str = "") -> str:
+    """Return kubectl's output, and print its warnings and errors."""
+    command = ["kubectl", *arguments]
+    try:
+        done = subprocess.run(  # noqa: S603 - no shell is involved
+            command, input=given, capture_output=True, encoding="utf-8", errors="replace", timeout=TIMEOUT, check=False
+        )
+    except subprocess.TimeoutExpired as error:
+        raise Problem(Exit.TIMED_OUT, f"{shlex.join(command)} has not finished after {TIMEOUT} s") from error
+    if done.stderr:
+        say(done.stderr.rstrip())
+    if done.returncode:
+        raise Problem(Exit.REFUSED, f"{shlex.join(command)} failed with the errors above")
+    return done.stdout

@@ -1,0 +1,167 @@
+"""The steps of `uninstall`."""
+
+from contextlib import suppress
+from functools import partial
+
+from guards.core.wording import few
+from guards.exits import Exit
+from guards.kube.access import CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
+from guards.kube.api.client import Client
+from guards.kube.errors import NotFound, NotServed
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
+from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
+from workflows.init import found
+from workflows.init.register import CRD
+from workflows.install import access, objects, sync_period
+from workflows.install.objects import Reference
+from workflows.install.pending import held_changes
+from workflows.install.steps import Step
+from workflows.live.reader import reader
+from workflows.live.situation import labels_of
+from workflows.manifests.admission import crd
+from workflows.manifests.metadata import PART_OF
+from workflows.site import Cluster, Site
+from workflows.terminal.problem import Problem
+from workflows.terminal.target import Target, resolve
+
+OURS = ",".join(f"{key}={value}" for key, value in PART_OF.items())
+ACTIVE = "workflows.argoproj.io/completed!=true"
+GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
+THE_CRD = Reference(f"{CRD.group}/v1", CRD.name, EVERYWHERE, crd.NAME)
+WARNINGS = (
+    "From then on, nothing holds a rollout, and the next sync applies whatever `protect` has rejected.",
+    "If Argo CD or Flux applies the orchestrator's folders, stop that first, or it restores them.",
+)
+
+
+def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step]:
+    """Read all that `uninstall` needs, and change nothing. Without a `route`, no workload cluster is changed."""
+    if route:
+        route.require_one_cluster(site)
+    _require_rest(client, site)
+    steps = []
+    if gate := _gate(client, site):
+        remove = partial(_remove_gate, client, site, gate)
+        steps.append(Step("Remove the gate", remove, _deletions(gate), WARNINGS))
+    if rest := _other_objects(client, site):
+        title = "Delete the orchestrator's other objects, with the records of its runs"
+        steps.append(Step(title, partial(_delete, client, rest), _deletions(rest)))
+    for cluster in site.clusters:
+        store_only = route is None or not site.enforces(cluster) or not _exists(client, cluster)
+        steps.append(access.disconnect_step(client, site, cluster, route or access.Route(), store_only=store_only))
+    if not _other_permits(client, site):  # installations share the CRD and the controllers
+        steps += sync_period.restore_steps(client, found.deployments(client))
+        if objects.get(client, THE_CRD):
+            steps.append(Step(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
+    return steps
+
+
+def _require_rest(client: Client, site: Site) -> None:
+    """Raise Problem unless the gate holds nothing, and no run is active."""
+    listed = {(each.namespace, each.name) for each in site.clusters}
+    gated = set()
+    for binding in _in_namespaces(client, site, BINDING):
+        parts = binding.name.split(".", 2)
+        if len(parts) == 3:  # the other bindings concern a whole namespace
+            gated.add((parts[1], parts[2]))
+    if strangers := sorted(f"{namespace}/{name}" for namespace, name in gated - listed):
+        cause = f"the gate of this installation also holds {few(strangers)}, which the config file does not list"
+        raise Problem(Exit.REFUSED, f"{cause}. Next: add each to `clusters`")
+    for cluster in site.clusters:
+        where, name = _target(site, cluster), f"{cluster.namespace}/{cluster.name}"
+        if runs := _listed(client, WORKFLOW, where.namespace, f"{labels_of(where.parameters)},{ACTIVE}"):
+            stop = cli_hint("stop", cluster.name, cluster.namespace)
+            raise Problem(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
+        if (cluster.namespace, cluster.name) not in gated or not _exists(client, cluster):
+            continue
+        if reasons := held_changes(reader(client, where).poll().poll.snapshot):
+            cause = f"{name} is not at rest, and without the gate its machines could go at once"
+            advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
+            raise Problem(Exit.REFUSED, "\n  ".join([f"{cause}:", *reasons]) + f"\nNext: {advice}")
+
+
+def _target(site: Site, cluster: Cluster) -> Target:
+    return resolve(site, None, {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"})
+
+
+def _exists(client: Client, cluster: Cluster) -> bool:
+    try:
+        client.get(CLUSTER, cluster.namespace, cluster.name)
+    except NotFound:
+        return False
+    return True
+
+
+def _listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Reference]:
+    try:
+        return objects.listed(client, kind, namespace, labels)
+    except NotServed:
+        return []
+
+
+def _in_namespaces(client: Client, site: Site, kind: Kind) -> list[Reference]:
+    """Return the policies or bindings of the clusters' namespaces, whose names are PURPOSE.NAMESPACE[.CLUSTER].
+
+    They are listed, and not taken from the config file, because an earlier config file may have had more.
+    """
+    ours = []
+    for each in _listed(client, kind, EVERYWHERE, OURS):
+        parts = each.name.split(".")
+        if len(parts) > 1 and parts[1] in site.namespaces:
+            ours.append(each)
+    return ours
+
+
+def _other_permits(client: Client, site: Site) -> list[Reference]:
+    ours = {(each.namespace, permit_name(each.name)) for each in site.clusters}
+    return [each for each in _listed(client, ROLLOUT_PERMIT, EVERYWHERE, "") if (each.namespace, each.name) not in ours]
+
+
+def _gate(client: Client, site: Site) -> list[Reference]:
+    """Return the objects of the gate, bindings first: without its RolloutPermit, a binding rejects every update."""
+    others = _other_permits(client, site)
+    permits = [each for each in _listed(client, ROLLOUT_PERMIT, EVERYWHERE, "") if each not in others]
+    return [*_in_namespaces(client, site, BINDING), *_in_namespaces(client, site, POLICY), *permits]
+
+
+def _remove_gate(client: Client, site: Site, gate: list[Reference]) -> None:
+    _require_rest(client, site)  # a commit may have arrived while the operator was reading
+    _delete(client, gate)
+
+
+def _other_objects(client: Client, site: Site) -> list[Reference]:
+    """Return the other objects that exist. The trigger comes before the template and the Roles that its runs need."""
+    wanted = [each for each in reversed(objects.exported(site)) if each.kind not in GATE_KINDS]
+    runs = []
+    for cluster in site.clusters:
+        for name in (lease_name(cluster.name), attention_lease_name(cluster.name)):
+            wanted.append(Reference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
+        drills = drill_metadata(cluster.name, cluster.namespace)["labels"]
+        for labels in (labels_of(_target(site, cluster).parameters), *(f"{k}={v}" for k, v in drills.items())):
+            runs += _listed(client, WORKFLOW, site.argo.namespace, labels)
+    existing = []
+    for each in wanted:
+        with suppress(NotServed):
+            if objects.get(client, each):
+                existing.append(each)
+    return list(dict.fromkeys([*existing, *runs]))
+
+
+def _deletions(references: list[Reference]) -> tuple[str, ...]:
+    return tuple(f"delete {line}" for line in objects.by_kind(references))
+
+
+def _delete(client: Client, references: list[Reference]) -> None:
+    for each in references:
+        if item := objects.get(client, each):
+            head = item["metadata"]
+            with suppress(NotFound):
+                kind = objects.kind_of(client, each)
+                client.delete(kind, each.namespace, each.name, head["uid"], head["resourceVersion"])
+
+
+def _delete_crd(client: Client) -> None:
+    if permits := _listed(client, ROLLOUT_PERMIT, EVERYWHERE, ""):  # deleting the CRD would delete them
+        raise Problem(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
+    _delete(client, [THE_CRD])

@@ -1,0 +1,66 @@
+"""The steps of `install`, and the check of the result."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+
+from guards.exits import Exit
+from guards.kube.access import CLUSTER
+from guards.kube.api.client import Client
+from workflows.doctor.catalogue import Check, examine
+from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
+from workflows.doctor.collect import look
+from workflows.doctor.rows import Mark, Row
+from workflows.init import found
+from workflows.install import access, config, manifests, sync_period
+from workflows.install.steps import Step
+from workflows.site import Site
+from workflows.terminal.problem import Problem
+
+ARGO = f"https://github.com/argoproj/argo-workflows/releases/download/v{dotted(ARGO_RELEASES[-1])}/install.yaml"
+NO_ARGO = f"""\
+Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:
+  kubectl create namespace argo
+  kubectl apply --server-side -n argo -f {ARGO}"""
+STARTUP, PAUSE = timedelta(minutes=2), 3
+"""For how long, and how many seconds apart, to check an installation that is still starting."""
+
+
+@dataclass(frozen=True, slots=True)
+class Setup:
+    site: Site
+    steps: list[Step]
+    notes: list[str]
+
+
+def prepare(client: Client, asked: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:
+    """Read all that `install` needs, and change nothing. Without a `route`, no workload cluster is connected."""
+    client.served_version(CLUSTER)
+    if not found.has_argo(client):
+        raise Problem(Exit.REFUSED, NO_ARGO)
+    controllers = found.deployments(client)
+    chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
+    site, root = chosen.site, asked.path.parent
+    exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
+    steps, notes = [*chosen.steps, *exporting], [*chosen.notes, *export_notes]
+    if route:  # before the gate, which holds every machine while runs cannot read its cluster
+        route.require_one_cluster(site)
+        for cluster in site.enforced:
+            step, storage_notes = access.connect_step(client, site, root, cluster, route)
+            steps.append(step)
+            notes += storage_notes
+    if asked.applies:
+        steps.append(manifests.apply_step(client, site, root, kubeconfig))
+    if asked.shortens_sync_period:
+        steps += sync_period.shorten_steps(client, controllers, site)
+    return Setup(site, steps, notes)
+
+
+def check(client: Client, site: Site) -> list[tuple[Check, Row]]:
+    """Return what `doctor` finds, once the installation has started."""
+    until = client.now() + STARTUP
+    while True:
+        findings = list(examine(look(client, site)))
+        is_starting = any(check.settles and row.mark is Mark.BAD for check, row in findings)
+        if not is_starting or client.now() > until:
+            return findings
+        client.wait(PAUSE)

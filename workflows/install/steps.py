@@ -1,0 +1,46 @@
+"""A change that is shown, and made only after the operator has agreed to all of them."""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from textwrap import wrap
+
+from guards.kube.errors import KubeError
+from workflows.terminal.confirm import confirm
+from workflows.terminal.console import Problem, say
+
+WIDTH = 116
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    title: str
+    run: Callable[[], None]
+    details: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+def carry_out(steps: Sequence[Step], notes: Iterable[str], *, yes: bool) -> None:
+    """Show the steps and then the notes, ask, and run the steps in order."""
+    say("\nThis will:")
+    for number, step in enumerate(steps, 1):
+        say(f"{number}. {step.title}", bold=True)
+        for detail in step.details:
+            _indented(detail)
+        for warning in step.warnings:
+            _indented(f"warning: {warning}")
+    say("")
+    for note in dict.fromkeys(notes):
+        say(note)
+    confirm(yes=yes)
+    for number, step in enumerate(steps, 1):
+        say(f"[{number}/{len(steps)}] {step.title}")
+        try:
+            step.run()
+        except (Problem, KubeError):
+            say(f"Step {number} of {len(steps)} failed. Fix the cause below, and repeat the same command.")
+            raise
+
+
+def _indented(text: str) -> None:
+    lines = wrap(text, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    say("\n".join(f"   {line}" for line in lines))

@@ -1,0 +1,111 @@
+"""The steps that shorten the sync period of Cluster API's controllers, and restore it.
+
+An annotation on the changed object records that `install` has set the period, so that `uninstall` reverts no other.
+"""
+
+from collections.abc import Callable
+from copy import deepcopy
+from functools import partial
+
+from guards.kube.access import Kind
+from guards.kube.api.client import Client
+from guards.kube.capi.control_planes import registry
+from guards.kube.fields import annotation, text
+from guards.kube.ports import Object
+from guards.shared.durations import parse_duration
+from guards.shared.naming import MARK
+from workflows.doctor.checks.sync_period import (
+    OPERATOR_GROUP,
+    RECOMMENDED,
+    gated_providers,
+    is_slow,
+    operator_of,
+    running,
+)
+from workflows.doctor.controllers import container_of
+from workflows.doctor.kinds import DEPLOYMENT
+from workflows.install.steps import Step
+from workflows.site import Site
+
+PREVIOUS = f"{MARK}previous-sync-period"
+"""On an object of the Cluster API Operator, its value is the earlier period. On a Deployment it is empty."""
+FLAG = f"--sync-period={RECOMMENDED}"
+OPERATOR_SECONDS = 30
+Edit = Callable[[Object, str], Object]
+
+
+def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list[Step]:
+    has_chosen_more = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED)
+    if has_chosen_more or not site.enforced:
+        return []
+    details = (
+        "The controller restarts, and then uses a permit within a minute. It reconciles more often, so watch its load.",
+        "An upgrade of Cluster API undoes this. If git has that object, set the period there too.",
+    )
+    steps = []
+    for deployment, image in running(controllers, gated_providers(site)):
+        if is_slow(deployment, image):
+            kind, namespace, name = _holder(client, deployment)
+            run = partial(_shorten, client, deployment, image)
+            steps.append(Step(f"Set the sync period of {kind.name} {namespace}/{name} to {RECOMMENDED}", run, details))
+    return steps
+
+
+def restore_steps(client: Client, controllers: list[Object]) -> list[Step]:
+    steps = []
+    for deployment, image in running(controllers, registry.PROVIDERS):
+        kind, namespace, name = _holder(client, deployment)
+        if annotation(client.get(kind, namespace, name), PREVIOUS) is not None:
+            run = partial(_edit, client, deployment, image, restored)
+            steps.append(Step(f"Restore the sync period of {kind.name} {namespace}/{name}", run))
+    return steps
+
+
+def _holder(client: Client, deployment: Object) -> tuple[Kind, str, str]:
+    """Return the object that holds a controller's sync period."""
+    namespace = text(deployment, "metadata", "namespace")
+    if owner := operator_of(deployment):
+        return client.discovered(OPERATOR_GROUP, text(owner, "kind")), namespace, text(owner, "name")
+    return DEPLOYMENT, namespace, text(deployment, "metadata", "name")
+
+
+def _shorten(client: Client, deployment: Object, image: str) -> None:
+    """Also give the Operator some time to pass the period on. If it does not, the check that follows reports that."""
+    _edit(client, deployment, image, shortened)
+    namespace, name = (text(deployment, "metadata", key) for key in ("namespace", "name"))
+    for _ in range(OPERATOR_SECONDS):
+        if not is_slow(client.get(DEPLOYMENT, namespace, name), image):
+            return
+        client.wait(1)
+
+
+def _edit(client: Client, deployment: Object, image: str, edit: Edit) -> None:
+    kind, namespace, name = _holder(client, deployment)
+    client.update(kind, namespace, edit(client.get(kind, namespace, name), image))
+
+
+def shortened(holder: Object, image: str) -> Object:
+    changed = deepcopy(holder)
+    annotations = changed["metadata"].setdefault("annotations", {})
+    if container := container_of(changed, image):
+        container["args"] = [*container.get("args", []), FLAG]  # the last of a repeated flag wins
+        annotations[PREVIOUS] = ""
+    else:
+        manager = changed["spec"].setdefault("manager", {})
+        annotations.setdefault(PREVIOUS, manager.get("syncPeriod", ""))
+        manager["syncPeriod"] = RECOMMENDED
+    return changed
+
+
+def restored(holder: Object, image: str) -> Object:
+    """Undo `shortened`. A period that somebody has set since then stays."""
+    changed = deepcopy(holder)
+    previous = changed["metadata"].get("annotations", {}).pop(PREVIOUS, "")
+    manager = changed["spec"].get("manager", {})
+    if container := container_of(changed, image):
+        container["args"] = [each for each in container.get("args", []) if each != FLAG]
+    elif manager.get("syncPeriod") in (RECOMMENDED, f"{RECOMMENDED}0s"):  # Go writes a duration in the second form
+        del manager["syncPeriod"]
+        if previous:
+            manager["syncPeriod"] = previous
+    return changed
