@@ -18,7 +18,7 @@ from tests.meta.docs.test_docs import MANUAL
 ROOT = Path(__file__).parents[3]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
-NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "docker")
+NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "docker", "python -m workflows")
 
 
 def runnable() -> list[str]:
@@ -31,8 +31,23 @@ def persons_shell() -> dict[str, str]:
     return {key: value for key, value in os.environ.items() if key != "VIRTUAL_ENV"} | {"PATH": ":".join(path)}
 
 
-def test_readme_begins_with_a_plan_and_then_the_demo_and_test_commands() -> None:
-    assert [line.split()[0] for line in SHELL[:4]] == ["pipx", "capi-rollout", "scripts/demo", "scripts/test"]
+def test_readme_begins_with_the_demo_and_test_commands() -> None:
+    assert [line.split()[0] for line in SHELL[:2]] == ["scripts/demo", "scripts/test"]
+
+
+@pytest.mark.thorough
+def test_config_and_hook_of_the_readme_export_a_gate_with_the_hook_and_the_storage_step(tmp_path: Path) -> None:
+    for language, name in (("yaml", "rollout.yaml"), ("python", "hooks.py")):
+        (text,) = re.findall(rf"```{language}\n(.*?)```", README, re.DOTALL)
+        assert len(text.splitlines()) <= 10
+        (tmp_path / name).write_text(text)
+    (export,) = (line for line in SHELL if " export " in line)
+    environment = os.environ | {"PYTHONPATH": str(ROOT), "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    subprocess.run(["sh", "-ec", export], cwd=tmp_path, env=environment, check=True)
+    template = (tmp_path / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml").read_text()
+    assert "hook-after-machine-smoke-test" in template
+    assert "hook-after-machine-storage-rook" in template
+    assert (tmp_path / "overlay/management/capi-rollout/gate-policy.yaml").exists()
 
 
 @pytest.mark.thorough
@@ -48,14 +63,15 @@ def test_plan_of_a_patch_upgrade_of_the_example_begins_as_shown(tmp_path: Path) 
         path.write_text(path.read_text().replace("version: v1.36.1", "version: v1.36.2"))
     shell(commit)
     (shown,) = re.findall(r"```text\n(.*?)```", README, re.DOTALL)
-    assert shell(SHELL[1].replace("capi-rollout", f"{shlex.quote(sys.executable)} -P -m workflows")).startswith(shown)
+    (plan,) = (line for line in SHELL if "plan --git" in line)
+    assert shell(plan.replace("capi-rollout", f"{shlex.quote(sys.executable)} -P -m workflows")).startswith(shown)
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:
     page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-    sync_period, install = re.findall(r"```sh\n.*?```", page, re.DOTALL)[:2]
-    assert sync_period in README
-    assert install in README
+    released, from_source = re.findall(r"```sh\n(.*?)\n```", page, re.DOTALL)[:2]
+    assert released in README
+    assert from_source in README
 
 
 def test_readme_table_lists_every_docs_page() -> None:
