@@ -41,7 +41,6 @@ _FOLLOWED = (
 """The fields whose effect shows in the rendered objects."""
 _OF_THE_CONTENT = (*_of_spec("sourceRef chartRef chart sourceHydrator"), *_of_sources("repoURL targetRevision ref"))
 """The fields that select other files than those of the range."""
-NEEDS_HELM = "the chart is rendered only with --helm"
 _DEPENDENCIES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 
 
@@ -57,9 +56,14 @@ def unrendered(tree: Tree, applier: Applier) -> str:
     return f"not all its sources are rendered ({applier.elsewhere})" if applier.elsewhere else ""
 
 
+def needs_helm(tree: Tree, applier: Applier) -> bool:
+    """Return whether `--helm` would render more of what the applier applies."""
+    return not tree.charts.renders and any(build.is_chart and not build.by_plugin for build in applier.builds)
+
+
 def _of_chart(tree: Tree, applier: Applier, build: Build) -> str:
     if not tree.charts.renders:
-        return NEEDS_HELM
+        return "the chart is rendered only with --helm"
     if build.partial:
         return "helm cannot render the chart"
     if applier.by is None:
@@ -81,7 +85,8 @@ def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
     # A manifest beside unrendered ones changes only itself, unless kustomize copies its values.
     is_contained = not is_redirected and reader.files == reader.resources and not any(map(_copies, reader.sides))
     if why and not is_contained:
-        return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm)
+        has_chart = any(needs_helm(*side) for side in reader.sides)
+        return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm, needs_helm=has_chart)
     by = reader.applier.by
     is_removed_application = by is not None and by.kind == "Application" and reader.is_edited and reader.now is None
     if is_removed_application and any(each.is_host for each in reader.applier.objects):

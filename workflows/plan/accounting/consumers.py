@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
 
-from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
+from workflows.plan.accounting.appliers import TIMING, applies_machines, needs_helm, unrendered
 from workflows.plan.accounting.builds import variable_uses
 from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
@@ -115,7 +115,7 @@ class Consumers:
         if self._has_its_own(applier, applied):
             return
         if why := unrendered(self._tree, applier):
-            yield _doubt(difference, applier, f"and {why}")
+            yield replace(_doubt(difference, applier, f"and {why}"), needs_helm=needs_helm(self._tree, applier))
             return
         for entry, found in (each for build in applier.builds for each in build.supplied):
             if entry.text("name") not in _names(item) or (found and "" != owner.home != applier.home != ""):

@@ -96,6 +96,8 @@ class Doubt:
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
     finding: Finding | None = None
     """How a rule reports it, if one does."""
+    needs_helm: bool = False
+    """True if it is about a chart that `--helm` would render."""
 
 
 def doubt_about(difference: Difference, text: str, at: Place | None = None) -> Doubt:
