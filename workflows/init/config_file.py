@@ -15,7 +15,9 @@ from workflows.terminal.console import Problem, say
 from workflows.terminal.options import load_site
 
 
-def clusters(client: Client, controllers: list[Object], wanted: str | None) -> list[Cluster]:
+def clusters(
+    client: Client, controllers: list[Object], wanted: str | None, access: storage.Access = (None, None)
+) -> list[Cluster]:
     """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
     there = list(found.clusters(client, controllers))
     chosen = [each for each in there if each.machines and wanted in (None, each.name, str(each))]
@@ -25,7 +27,7 @@ def clusters(client: Client, controllers: list[Object], wanted: str | None) -> l
     if not chosen:
         what = f"Cluster {wanted}" if wanted else "Cluster"
         raise Problem(Exit.REFUSED, f"found no supported {what}. Next: check --context and --cluster")
-    return storage.with_storage(client, chosen)
+    return storage.with_storage(client, chosen, access)
 
 
 def write(site: Path, text: str, then: Callable[[], None] | None = None) -> None:

@@ -13,19 +13,21 @@ from workflows.init.found import Cluster
 from workflows.terminal.problem import Problem
 
 AT_ONCE = 16
+Access = tuple[str | None, str | None]
+"""The operator's kubeconfig and context of the workload cluster, in place of Cluster API's kubeconfig."""
 
 
-def with_storage(management: Client, clusters: Sequence[Cluster]) -> list[Cluster]:
+def with_storage(management: Client, clusters: Sequence[Cluster], access: Access) -> list[Cluster]:
     """Return the Clusters with their storage systems, and with notes about them."""
     with ThreadPoolExecutor(AT_ONCE) as threads:
-        return list(threads.map(partial(_looked_at, management), clusters))
+        return list(threads.map(partial(_looked_at, management, access), clusters))
 
 
-def _looked_at(management: Client, cluster: Cluster) -> Cluster:
+def _looked_at(management: Client, access: Access, cluster: Cluster) -> Cluster:
     if not cluster.enforce:
         return cluster
     try:
-        with Workload(management, cluster.namespace, cluster.name).opened() as client:
+        with Workload(management, cluster.namespace, cluster.name).opened(*access) as client:
             found = detect(client)
     except (KubeError, Problem) as error:
         cause = str(error).partition(". Next: ")[0]

@@ -62,8 +62,9 @@ def install(  # noqa: PLR0913 - a parameter is a flag
 
     if not site.parent.is_dir():
         raise Problem(Exit.USAGE, f"{site.parent} is not a folder. Next: create it, or correct --site")
-    asked = config.Asked(site, None if image is None else parse(image), cluster, namespace, applies, shortens)
     route = access.Route(workload_kubeconfig or (kubeconfig if workload_context else None), workload_context, server)
+    step_image = None if image is None else parse(image)
+    asked = config.Asked(site, step_image, cluster, namespace, applies, shortens, (route.kubeconfig, route.context))
     with management_cluster(kubeconfig, context) as client:
         found = setup.prepare(client, asked, route if connects else None, kubeconfig)
         if found.steps:

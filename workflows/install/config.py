@@ -13,6 +13,7 @@ from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
 from workflows.init import config_file, found, image, register, text
+from workflows.init.storage import Access
 from workflows.install.steps import Step
 from workflows.site import Image, Site
 from workflows.terminal.options import load_site
@@ -34,6 +35,7 @@ class Asked:
     namespace: str | None
     applies: bool
     shortens_sync_period: bool
+    access: Access = (None, None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +50,7 @@ def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
     step_image = asked.image or image.released()
     if step_image is None:
         raise Problem(Exit.USAGE, NO_IMAGE)
-    clusters = config_file.clusters(client, controllers, asked.cluster)
+    clusters = config_file.clusters(client, controllers, asked.cluster, asked.access)
     runs = found.runs(client, controllers, asked.namespace)
     period = sync_period.detect(controllers, (each.provider for each in clusters if each.enforce))
     if period and asked.shortens_sync_period and any(each.enforce for each in clusters):

@@ -6,6 +6,7 @@ import subprocess
 from functools import partial
 from pathlib import Path
 
+from guards.core.wording import plural
 from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
@@ -65,7 +66,7 @@ def apply_step(client: Client, site: Site, root: Path, kubeconfig: str | None) -
     missing = [each for each in wanted if not _exists(client, each)]
     details = [f"create {line}" for line in objects.by_kind(missing)]
     if len(missing) < len(wanted):
-        details.append(f"update {len(wanted) - len(missing)} existing objects, where they differ from the files")
+        details.append(f"bring {plural(len(wanted) - len(missing), 'existing object')} in line with the files")
     run = partial(_apply, client, site, root / BUNDLE, kubeconfig)
     return Step(f"Apply {root / BUNDLE} to the management cluster", run, tuple(details))
 
