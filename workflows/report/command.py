@@ -40,10 +40,15 @@ def report(
     ] = None,
     output: Annotated[Form, typer.Option("-o", "--output", help="Output format.")] = Form.TEXT,
     everything: Annotated[
-        bool, typer.Option("--all", help="Also list every permit, hold and remedy. JSON always has every event.")
+        bool,
+        typer.Option(
+            "--all", help="Also list every event and remedy. In Markdown and HTML, also show a failed hook's log."
+        ),
     ] = False,
 ) -> None:
     """Summarize a finished run: which machines were replaced, when, and what caused delays."""
+    from workflows.live.hook_log import hook_log
+    from workflows.live.run import read_run
     from workflows.report.compose import compose
     from workflows.report.markdown import markdown
     from workflows.report.page import page
@@ -53,9 +58,12 @@ def report(
     where = which.target()
     with which.connected() as client:
         try:
-            found = compose(remains(reader(client, where), run or ""))
+            left = remains(reader(client, where), run or "")
         except NothingLeft as error:
             raise Problem(Exit.REFUSED, str(error)) from error
+        # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
+        with_log = output is Form.TEXT or everything
+        found = compose(left, hook_log(client, left.now.namespace, read_run(left.workflow)) if with_log else None)
     if output is Form.JSON:
         return emit(found.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
     if output is Form.HTML:

@@ -18,6 +18,8 @@ def markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
     yield f"## {cluster}: {summary.mark(report)} {summary.outcome(report)}"
     yield from ("", _escaped(summary.verdict(report)), "")
     yield f"Run `{report.run.name}`, {summary.started(report)}. {summary.when(report)}."
+    if log := summary.log(report):
+        yield from ("", _escaped(log[0]), "", *(f"    {line}" for line in log[1:]))  # an indented code block
     for advice in summary.advice(report, everything=everything):
         yield from ("", _escaped(advice.sentence))
         if advice.commands:

@@ -43,6 +43,10 @@ def _head(report: Report, *, everything: bool) -> Iterator[str]:
     yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(summary.started(report))}</p>'
     yield f'<p class="{kind}">{summary.mark(report)} {escape(summary.outcome(report))}</p>'
     yield f"<p>{escape(summary.verdict(report))}</p>"
+    if log := summary.log(report):
+        yield f'<p class="advice">{escape(log[0])}</p>'
+        if log[1:]:
+            yield _preformatted(line.lstrip() for line in log[1:])
     for each in summary.advice(report, everything=everything):
         yield f'<p class="advice">{escape(each.sentence)}</p>'
         if each.commands:

@@ -11,6 +11,7 @@ from guards.core.history import State
 from guards.core.verdict import Finding
 from workflows.live.base_document import Document
 from workflows.live.document import RunStatus
+from workflows.live.hook_log import HookLog
 
 
 class Span(Document):
@@ -174,6 +175,8 @@ class Report(Document):
     """The findings for which the run failed, with their remedies. In JSON they are part of `run.reason`."""
     label: str = Field(default="", exclude=True)
     """The kind of failure, such as `refused`. Often empty."""
+    hook_log: HookLog | None = Field(default=None, exclude=True)
+    """The end of the log of the hook at which the run failed. None if there is none, or if it was not asked for."""
 
     @property
     def replaced(self) -> int | None:

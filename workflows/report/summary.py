@@ -16,6 +16,7 @@ from guards.shared.hooks import Phase
 from guards.shared.remedies import Risk
 from guards.shared.rules import traits
 from guards.shared.text import clauses, printable
+from workflows.live.hook_log import log_lines
 from workflows.live.screen import about, starter
 from workflows.report.record import Delay, Mark, Report, Slot
 
@@ -67,6 +68,13 @@ def verdict(report: Report) -> str:
         return printable(report.run.reason, LIMIT)
     causes = "; ".join(printable(sentences.cited(each), LIMIT) for each in report.causes)
     return f"{report.label}: {causes}" if report.label else causes
+
+
+def log(report: Report) -> list[str]:
+    """Return a heading and the end of the failed hook's log, unless the verdict quotes it, as with `logInMessage`."""
+    found = report.hook_log
+    quoted = found and found.lines and all(line.strip() in verdict(report) for line in found.lines[-2:])
+    return [] if quoted else log_lines(found)
 
 
 def advice(report: Report, *, everything: bool) -> Iterator[Advice]:

@@ -24,12 +24,16 @@ def lines(report: Report, width: int = sys.maxsize, *, everything: bool = False)
     """
     slots = summary.machines(report, everything=everything)
     limit = ROOM + max(len(slots), 6)
-    head = [*_head(report, width), *_paragraph(list(_advice(summary.advice(report, everything=everything), width)))]
+    head, log = list(_head(report, width)), _paragraph(summary.log(report))
+    advice = _paragraph(list(_advice(summary.advice(report, everything=everything), width)))
     missing = [line for each in report.missing for line in _wrapped(f"Missing data: {each}", "  ", width)]
     machines = _table(list(map(summary.cells, slots)), width)
-    if not everything and len(head) + len(machines) >= limit:  # a row can take several lines in a narrow terminal
+    if not everything and len(head + log + advice + machines) >= limit:
+        # A row can take several lines in a narrow terminal.
         machines = min(machines, _table(list(map(_short_cells, slots)), width), key=len)
-    essential = [*head, *_paragraph(machines)]
+        while len(head + log + advice + machines) >= limit and log[3:]:
+            del log[2]  # the oldest line, after the blank one and the heading
+    essential = [*head, *log, *advice, *machines]
     yield from essential
 
     items = [_wrapped(f"Waited {about(each.time)} {each.text}", "  ", width) for each in summary.waits(report)]
@@ -39,7 +43,8 @@ def lines(report: Report, width: int = sys.maxsize, *, everything: bool = False)
         return
     items = [*(_event(each, width) for each in summary.notices(report)), *items]
     room = limit - len(essential) - len(missing) - 1
-    yield from _paragraph([*_within(items, room), *missing])
+    rest = [*_within(items, room), *missing]
+    yield from _paragraph(rest) if room > 0 else rest
 
 
 def _head(report: Report, width: int) -> Iterator[str]:
@@ -57,7 +62,7 @@ def _advice(advice: Iterable[summary.Advice], width: int) -> Iterator[str]:
 
 
 def _table(rows: list[tuple[str, ...]], width: int) -> list[str]:
-    return [line for row in table([summary.HEADING, *rows], width) for line in row] if rows else []
+    return _paragraph([line for row in table([summary.HEADING, *rows], width) for line in row] if rows else [])
 
 
 def _short_cells(slot: Slot) -> tuple[str, ...]:

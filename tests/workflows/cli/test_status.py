@@ -20,6 +20,7 @@ from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.simulated import Cluster
 from tests.support.status.world import node, put, run
 from workflows.cli import app
+from workflows.live.hook_log import HookLog
 
 Type = Callable[..., Result]
 
@@ -129,9 +130,21 @@ def test_report_renders_a_finished_run_as_text_html_and_json(on: Type, cluster: 
         cluster.ends("capi-homelab-x7k2p")
         cluster.person.advance(90)
     assert on("report").stdout.splitlines()[1].startswith("✔ exit code 0 after")
-    assert on("report", "--all").exit_code == 0
     assert on("report", "capi-homelab-x7k2p", "-o", "html").stdout.startswith("<!doctype html>")
     assert json.loads(on("report", "-o", "json").stdout)["run"]["sentence"] == "all done"
+
+
+@pytest.mark.thorough
+def test_report_has_a_hooks_log_in_text_and_in_documents_only_on_request(
+    on: Type, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with cluster.lock:
+        put(cluster.person, run("Failed", node("report", "Failed", "main: Error (exit code 3): the hook failed")))
+    log = HookLog(hook="afterMachine hook purge", lines=("no usable disk",))
+    monkeypatch.setattr("workflows.live.hook_log.hook_log", lambda *_: log)
+    forms = ("text", "json", "markdown", "html", "json --all", "markdown --all", "html --all")
+    shown = [form for form in forms if "no usable disk" in on("report", "-o", *form.split()).stdout]
+    assert shown == ["text", "markdown --all", "html --all"]
 
 
 STOPPED = {

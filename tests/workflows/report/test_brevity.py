@@ -4,6 +4,7 @@ Update the golden files: UPDATE_GOLDEN=1 python -m pytest --thorough tests/workf
 """
 
 import json
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -12,6 +13,7 @@ from typer.testing import CliRunner
 from guards.core.verdict import remedies_in
 from guards.kube.argo.event_output import output
 from guards.runner.follower import reports
+from guards.shared.log_tail import last_lines, one_line
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.rollouts.lab import canary
 from tests.support.status.ended import report
@@ -19,6 +21,8 @@ from tests.support.status.enforced import finished, homelab
 from tests.workflows.report.test_report import GOLDEN, UPDATE
 from tests.workflows.status.test_earlier_releases import recorded
 from workflows.cli import app
+from workflows.live.hook_log import HookLog
+from workflows.report.markdown import markdown
 from workflows.report.page import page
 from workflows.report.record import Mark, Report
 from workflows.report.summary import waits
@@ -28,6 +32,7 @@ BOTH_SCOPES = (
     "control-plane: all 3 machines are up to date, available and stable · "
     "workers: all 3 machines are up to date, available and stable"
 )
+LOG = HookLog(hook="afterMachine hook check-disk", lines=("checking w-6", "w-6 is Ready, but has no usable disk"))
 
 
 @pytest.fixture(scope="module")
@@ -41,7 +46,7 @@ def healthy() -> Report:
 def failed_hook() -> Report:
     lab = homelab()
     lab.fail(AFTER, "w-3")
-    return report(finished(lab))
+    return report(finished(lab)).model_copy(update={"hook_log": LOG})
 
 
 @pytest.mark.thorough
@@ -56,6 +61,27 @@ def test_report_of_six_machines_matches_golden_file_and_has_at_most_30_lines(
     assert text == path.read_text(encoding="utf-8")
     assert len(found.slots) == 6
     assert max(len(list(lines(found, width))) for width in (80, 100, 200)) <= 30
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("width", [80, 100, 200])
+@pytest.mark.parametrize("in_message", [False, True])
+def test_long_hook_log_stays_text_and_within_30_lines(failed_hook: Report, width: int, in_message: bool) -> None:
+    raw = (
+        "\x1b[31m<script> ``` a line of the log that goes on and on, and on, and on, and further on\n" * 50
+        + "no disk\n"
+    )
+    (cause,) = failed_hook.causes
+    if in_message:
+        cause = replace(cause, text=cause.text.replace("exit code 1)", one_line(f"x (exit code 1): {raw}")))
+    log = LOG.model_copy(update={"lines": last_lines(raw)})
+    found = failed_hook.model_copy(update={"causes": (cause,), "hook_log": log})
+    text = list(lines(found, width))
+    assert len(text) <= 30
+    assert all(line.isprintable() for line in text)
+    assert " ".join(" ".join(text).split()).count("no disk") == 1
+    assert "<script>" not in page(found)
+    assert not [line for line in markdown(found) if "<script>" in line and not line.startswith("    ")]
 
 
 @pytest.mark.thorough
