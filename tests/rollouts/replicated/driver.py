@@ -91,7 +91,7 @@ class World:
             return
         run.outcome, run.message = _outcome(workflow, repair=run.repair), workflow.sentence
         run.ended = cluster.seconds if run.outcome == "stopped" else workflow.steps[-1][2]
-        record_message(self.recorder, run.message)
+        record_message(self.recorder, run.message, run.ended)
         cluster.announce("run-ended")
 
     def _is_done(self) -> bool:

@@ -40,6 +40,15 @@ def test_run_that_waits_for_something_that_can_happen_is_no_deadlock(pending: st
     assert "silent-deadlock" not in script.kinds()
 
 
+@pytest.mark.parametrize(("delayed", "silent"), [(10, True), (300, False)])
+def test_only_the_time_of_slow_requests_is_added_to_the_two_minutes(delayed: float, silent: bool) -> None:
+    script = Script()
+    script.history.delays.append(Interval(100, 100 + delayed))
+    script.history.notices.append(Notice(400, urgent=True, text="[deadlock]"))
+    script.wait(600)
+    assert ("silent-deadlock" in script.kinds()) == silent
+
+
 def test_no_obstacle_excuses_a_rollout_that_stays_unfinished_although_an_operator_follows_the_output() -> None:
     script = Script()
     script.history.attended = True

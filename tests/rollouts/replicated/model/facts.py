@@ -351,6 +351,14 @@ class History:
                 at = delay.start
         return at - seconds
 
+    def later(self, at: float, seconds: float) -> float:
+        """Return the time that lies `seconds` after `at`, if no time counts in which a request was delayed."""
+        for delay in sorted(self.delays, key=lambda each: each.start):
+            if delay.end > at and delay.start < at + seconds:
+                seconds -= max(delay.start - at, 0)
+                at = delay.end
+        return at + seconds
+
     def closed_times(self, at: float) -> list[Interval]:
         """Return when no maintenance window is open: by true time, and by a clock that was stepped before `at`."""
         if not self.settings.closed:

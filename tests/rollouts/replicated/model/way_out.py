@@ -54,7 +54,7 @@ def names(text: str, machine: str) -> bool:
 
 def _silent_deadlock(run: Run, history: History) -> Iterator[Finding]:
     for state, idle in _idle_times(run, history):
-        due = idle.start + _timers(state, history) + TWO_MINUTES
+        due = history.later(idle.start, _timers(state, history) + TWO_MINUTES)
         since = max([run.started, *(each.at for each in history.departures if each.at <= idle.start)])
         paged = (each for each in history.notices if each.urgent and SAYS_IT_IS_STUCK.search(each.text))
         logged = (each for each in history.log if NAMES_A_WAY_OUT.search(each.text))
