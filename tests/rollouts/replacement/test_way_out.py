@@ -114,6 +114,14 @@ def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destr
     assert run.logged("deadlock")
 
 
+def test_deadlock_pages_again_if_it_outlasts_the_replacement_of_a_machine():
+    lab = held_by_a_lost_worker()
+    lab.once(lambda: lab.urgent, lambda: lab.after(30, faults.delete, lab, "w-5"))
+    lab.run(1500, scope="control-plane", **SETTINGS | {"controlPlaneTimeout": "1h"})
+    pages = [each.text for each in lab.urgent if each.text.startswith("Held since")]
+    assert [("by w-5" in each, "by w-6" in each) for each in pages] == [(True, False), (False, True)]
+
+
 @pytest.mark.parametrize("remedy", [lambda lab: lab.change("w", replicas=1), Lab.close_records], ids=["scale", "close"])
 def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
     lab = held_by_a_lost_worker()
