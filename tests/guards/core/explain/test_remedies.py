@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.explain.findings import manual_repairs
+from guards.core.explain.findings import manual_delete, manual_repairs
 from guards.core.explain.remedies import remedies
 from guards.shared.remedies import Risk
 from guards.shared.sentences import advised
@@ -38,6 +38,18 @@ def test_deleting_the_only_control_plane_machine_is_never_offered(state):
     text = " ".join([advised("", remedies(poll)), *map(str, manual_repairs(poll))])
     assert "delete machine" not in text
     assert "cp-1 is the only control-plane machine" in text
+
+
+def test_etcd_is_checked_only_through_the_machines_that_can_be_reached():
+    poll = make_poll(cp="old+degraded new new+hostless")
+    assert manual_delete(poll, poll.snapshot.machines[0], "if").commands[0] == "talosctl -n cp-2 etcd status"
+
+
+def test_deleting_the_only_machine_that_has_joined_is_never_offered():
+    poll = make_poll(cp="old+degraded new+hostless new+hostless")
+    remedy = manual_delete(poll, poll.snapshot.machines[0], "if")
+    assert remedy.commands == ()
+    assert "cp-1 is the only control-plane machine that has joined" in remedy.text
 
 
 def test_override_of_an_unavailable_worker_says_that_it_can_lose_data():
