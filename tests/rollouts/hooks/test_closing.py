@@ -82,7 +82,9 @@ def test_notification_about_a_hanging_hook_offers_to_drop_only_that_hook(workers
     lab.seconds_of[AFTER] = 3 * HOUR
     lab.run(2 * HOUR, until=lambda: lab.urgent, pollInterval="5m")
     assert "skip all afterMachine hooks of w-1" in lab.urgent[0].text
-    assert type_skip(lab, lab.urgent[0].text.partition("; or close")[0]), "the first of its remedies"
+    assert type_skip(lab, lab.urgent[0].text.partition("; or if its hooks are not needed")[0]), (
+        "the first of its remedies"
+    )
     assert not permit_edits.status(lab)["replacements"]["w-1"]["pending"]
 
 
