@@ -8,7 +8,7 @@ Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupda
 
 import hashlib
 
-from guards.shared.naming import DELETE_MACHINE
+from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
 from guards.simulator.admission import DESIRED_REPLICAS
 from guards.simulator.back_off import back_off
 from guards.simulator.deletion import delete
@@ -179,13 +179,19 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
     return sorted(machines, key=lambda machine: (rank(machine), machine.name))
 
 
+def joins_during_an_upgrade(pool: Pool) -> bool:
+    """Return whether the MachineDeployment's annotation, which its MachineSets inherit, skips that preflight check."""
+    return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
+
+
 def _blocked(world: State, machine_set: SetRecord) -> str | None:
     """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
 
     The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
     """
     control_plane = world.control_plane
-    if control_plane.status.get("version", control_plane.template.version) != control_plane.template.version:
+    upgrading = control_plane.status.get("version", control_plane.template.version) != control_plane.template.version
+    if upgrading and not joins_during_an_upgrade(machine_set.deployment):
         return (
             f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
             '("ControlPlaneIsStable" preflight check failed)'

@@ -10,12 +10,13 @@ from dataclasses import replace
 from guards.core.explain.other_runs import next_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_of, what_else_is_missing
+from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import hooks_in, successor_of
 from guards.core.gate.conditions.records import pool_of, retried_records
 from guards.core.gate.machines.accounting import members
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import by_priority, living
-from guards.core.gate.machines.versions import never_created, waits_for_control_plane
+from guards.core.gate.machines.versions import could_join_now, never_created, waits_for_control_plane
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -30,6 +31,7 @@ from guards.shared.storage import Disks, parse_storage
 def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
     """Return the retry of each record's successor that may hold data, if no other machine is missing.
 
+    If workers are missing that Cluster API holds back for the control plane's upgrade, return how to get them.
     `active` says that a run goes on, behind which the retry would queue.
     """
     found = []
@@ -39,14 +41,21 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
             continue
         if not any(what_else_is_missing(poll, successor)):
             found.append(_retry(poll, record, pool, successor, active=active))
-    return tuple(found)
+            continue
+        short = [e for e in poll.snapshot.pools if blocked_replicas(poll, e) and could_join_now(poll.snapshot, e)]
+        found += [commands.creating_during_the_upgrade(poll, each) for each in short[:1]]
+    return tuple(dict.fromkeys(found))
 
 
 def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
     commits, takes_down = _commit(poll, pool, successor)
-    if waits_for_control_plane(poll.snapshot, pool):
+    blocked = waits_for_control_plane(poll.snapshot, pool)
+    joins = could_join_now(poll.snapshot, pool)
+    if blocked and not joins:
         commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
     steps = [Step(f"{' and '.join(commits)}, and wait until that is applied")] if commits else []
+    if blocked and joins:  # a revert would downgrade the members that have the new version already
+        steps += commands.creating_during_the_upgrade(poll, pool).steps
     steps += _marks(poll, record, pool, successor)
     if takes_down:
         wait = format_duration(poll.parameters.repair_after)

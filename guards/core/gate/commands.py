@@ -8,7 +8,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION
+from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection, safe
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
@@ -16,6 +16,11 @@ DOCTOR = "capi-rollout doctor"
 CHECK_INSTALLATION = inspection("check the installation", DOCTOR)
 CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
 PROVIDERS = "kubectl get deployments -A -l cluster.x-k8s.io/provider"
+KEPT_BY_FLUX = "--field-manager=flux-client-side-apply"
+"""The kubectl flag that keeps Flux from undoing a change.
+
+A Flux sync removes fields whose field manager is named kubectl*.
+"""
 
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
@@ -118,6 +123,14 @@ def mark(poll: Poll, machine: str) -> str:
 def unmark(poll: Poll, machine: str) -> str:
     """Return the kubectl command that removes the `delete-machine` annotation from a Machine."""
     return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}-")
+
+
+def creating_during_the_upgrade(poll: Poll, workers: Pool) -> Remedy:
+    """Return the remedy that makes Cluster API create this pool's machines before the control plane is upgraded."""
+    value = shlex.quote(",".join(filter(None, (*workers.skipped_checks, STABLE_CONTROL_PLANE))))
+    annotate = f"annotate machinedeployment {workers.name} {SKIP_CHECKS}={value} --overwrite {KEPT_BY_FLUX}"
+    text = f"let Cluster API create the machines of {workers} during the control plane's upgrade (undo that afterwards)"
+    return Remedy(text, kubectl(poll, annotate), Risk.SAFEGUARDS)
 
 
 def resource(target: Reference) -> str:

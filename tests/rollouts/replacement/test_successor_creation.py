@@ -4,6 +4,7 @@ control-plane upgrade is reported.
 
 import pytest
 
+from guards.shared.naming import SKIP_CHECKS
 from guards.simulator import faults
 from guards.simulator.deployments import sets_of
 from guards.simulator.timing import NEVER
@@ -148,6 +149,19 @@ def test_reverting_the_control_plane_upgrade_ends_a_deadlock_between_control_pla
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
     assert (lab.removed, lab.alerting) == (["w-1", "w-2"], False)
+
+
+@pytest.mark.thorough
+def test_creating_the_worker_during_the_upgrade_ends_the_deadlock_without_an_override():
+    def annotate() -> None:
+        assert f"annotate machinedeployment w {SKIP_CHECKS}=ControlPlaneIsStable " in lab.urgent[0].text
+        lab.pool("w").annotations[SKIP_CHECKS] = "ControlPlaneIsStable"
+        lab.nudge("w")
+
+    lab = cycle()
+    lab.once(lambda: lab.urgent, lambda: lab.after(30, annotate))
+    lab.run().succeeded()
+    assert lab.permitted == ["w-1", "cp-1", "cp-2", "cp-3", "w-2"]
 
 
 @pytest.mark.thorough

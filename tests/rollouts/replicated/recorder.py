@@ -4,7 +4,7 @@ import math
 from bisect import bisect_right
 
 from guards.simulator.control_plane import next_to_go, outdated_in
-from guards.simulator.deployments import deletion_order, first_to_lower, machines_of
+from guards.simulator.deployments import deletion_order, first_to_lower, joins_during_an_upgrade, machines_of
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity
@@ -174,7 +174,7 @@ class Recorder:
                 control_plane=pool is cluster.control_plane,
                 spec=spec_of(pool.template),
                 bad_spec=bool(flaw_of(pool.template)),
-                can_create=upgraded or pool is cluster.control_plane,
+                can_create=upgraded or pool is cluster.control_plane or joins_during_an_upgrade(pool),
                 deleting=sum(each.deleted is not None for each in cluster.machines(pool)),
                 exempt=pool.name == cluster.scenario.exempt,
                 lacks_host=any(not each.server for each in records if each.pool is pool),

@@ -127,6 +127,12 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
         pytest.param(665, id="the gate is not called down just after a run's last write"),
         pytest.param(1119, id="a repair run waits for the second of two named machines"),
+        pytest.param(1218, id="a worker is retried after the control plane's upgrade has begun"),
+        pytest.param(1460, id="a deadlock that outlasts a remedy pages again"),
+        pytest.param(1525, id="slow requests are no deadlock"),
+        pytest.param(1560, id="talosctl is not pointed at a machine without an address"),
+        pytest.param(1895, id="machines fail after a run has written its message"),
+        pytest.param(1944, id="an upgrade cycle offers no override while a successor may not work"),
     ],
 )
 def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int) -> None:

@@ -8,6 +8,7 @@ import re
 
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
+from guards.shared.naming import STABLE_CONTROL_PLANE
 
 OLDEST = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""
@@ -30,7 +31,17 @@ def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
 
 def heeds_control_plane(workers: Pool) -> bool:
     """Return whether Cluster API delays creating this pool's machines during a control-plane version change."""
-    return workers.scope is Scope.WORKERS and not _skips(workers, "ControlPlaneIsStable")
+    return workers.scope is Scope.WORKERS and not _skips(workers, STABLE_CONTROL_PLANE)
+
+
+def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
+    """Return whether this pool's version suits every API server of a control plane that is being upgraded."""
+    wanted = numbers(workers.version)[:2]
+    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+        # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
+        if never_created(workers, pool) or any(numbers(m.version)[:2] < wanted for m in snapshot.machines_in(pool)):
+            return False
+    return bool(wanted)
 
 
 def awaits_version(snapshot: Snapshot, workers: Pool) -> bool:

@@ -1,0 +1,35 @@
+"""The advice for a successor that does not work, while Cluster API holds workers back for the control plane."""
+
+import pytest
+
+from tests.rollouts.repair.outage import Outage
+from tests.rollouts.replicated.advice import commands_in
+from tests.rollouts.replicated.scenario import NO_STORAGE
+from tests.rollouts.retry.stalled import retries, reverted
+
+pytestmark = pytest.mark.thorough
+
+CREATES = "skip-preflight-checks=ControlPlaneIsStable"
+
+
+def test_worker_is_retried_without_reverting_the_control_planes_version():
+    world = reverted()
+    world.cluster.change("cp", version="v1.35.1")
+    world.cluster.advance(30)
+    (retry,) = retries(world)
+    assert CREATES in retry.text
+    assert "revert the control plane" not in retry.text
+    world.take(commands_in(retry.text)[-1])
+    assert world.removed[:3] == ["a-1", "a-3", "cp-1"]
+
+
+@pytest.mark.parametrize(("version", "joins"), [("v1.35.1", True), ("v1.36.0", False)])
+def test_cycle_offers_an_override_beside_a_doubtful_successor_only_if_no_worker_may_join(version, joins):
+    world = Outage({"a": 1, "c": 0}, copies=3, storage_pools=("cp",))
+    for pool in ("cp", "c"):
+        world.cluster.change(pool, version=version)
+    world.git.commit("cp", bad=("cp", NO_STORAGE))
+    world.on("ready", world.cluster.scale, "c", 1, delay=10)
+    world.run(seconds=300)
+    page = [each.text for each in world.history.notices if "[cycle]" in each.text][-1]
+    assert (CREATES in page, "gate open" in page) == (joins, not joins)
