@@ -14,7 +14,7 @@ from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
 
 _UNBOUND = {
-    policy_name(""): "Enforce mode ends for {}. Once the binding is deleted, all held pools roll out at once.",
+    policy_name(""): "Enforce mode ends for {}. All held pools can roll out at once, as soon as this is applied.",
     protection.policy_name(""): "The pools of {} are no longer protected.",
     deletion.name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
     namespaces.name(""): "Namespace {} is no longer protected from deletion.",

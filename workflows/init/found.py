@@ -19,6 +19,8 @@ from workflows.doctor.checks import providers
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
 from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVENT_BUS, EVERYWHERE, NAMESPACE, POLICY
 from workflows.init import advice, talosctl
+from workflows.site import Site
+from workflows.site.clusters import Exempt
 from workflows.site.installation import Argo
 
 WORKER_TEMPLATE = ("spec", "template", "spec", "infrastructureRef")
@@ -75,19 +77,29 @@ def deployments(client: Client) -> list[Object]:
         return []
 
 
-def clusters(client: Client, controllers: list[Object]) -> Iterator[Cluster]:
-    """Yield every Cluster. `controllers` are the Deployments of the management cluster."""
+def clusters(client: Client, controllers: list[Object], site: Site | None = None) -> Iterator[Cluster]:
+    """Yield every Cluster. `controllers` are the Deployments of the management cluster.
+
+    The pools that `site` exempts get no note on their rollout strategy.
+    """
+    exempt = {(each.namespace, each.name): each.exempt for each in site.clusters} if site else {}
     listed = cache(lambda kind: client.list(kind, EVERYWHERE, "", dict))
     has_policies = _serves(client, POLICY)
     for each in listed(CLUSTER):
+        key = _key(each, text(each, "metadata", "name"))
         try:
-            yield _cluster(client, each, listed, controllers, has_policies)
+            yield _cluster(client, each, listed, controllers, has_policies, exempt.get(key, Exempt()))
         except (Malformed, NotServed) as error:
-            yield Cluster(*_key(each, text(each, "metadata", "name")), (), notes=(str(error),))
+            yield Cluster(*key, (), notes=(str(error),))
 
 
-def _cluster(
-    client: Client, item: Object, listed: Callable[[Kind], list[Object]], controllers: list[Object], has_policies: bool
+def _cluster(  # noqa: PLR0913 - what `clusters` reads once for all Clusters
+    client: Client,
+    item: Object,
+    listed: Callable[[Kind], list[Object]],
+    controllers: list[Object],
+    has_policies: bool,
+    exempt: Exempt,
 ) -> Cluster:
     key = _key(item, text(item, "metadata", "name"))
     workers, machines = (
@@ -100,7 +112,8 @@ def _cluster(
     templates = [reference(each, *WORKER_TEMPLATE) for each in workers]
 
     def edits(*, enforce: bool) -> list[str]:
-        return [edit for each in workers for edit in advice.strategy_edits(item, each, enforce=enforce)]
+        gated = [each for each in workers if text(each, "metadata", "name") not in exempt.machine_deployments]
+        return [edit for each in gated for edit in advice.strategy_edits(item, each, enforce=enforce)]
 
     if adapter is None:
         notes: tuple[str, ...] = (advice.workers_only(item, enforce=has_policies), *edits(enforce=has_policies))
@@ -108,7 +121,8 @@ def _cluster(
     templates.insert(0, reference(control_plane, *adapter.infrastructure_path))
     found = providers.controllers(adapter, controllers, key[0])
     enforce, reasons = advice.gating(adapter, control_plane, machines, found, has_policies)
-    notes = (*reasons, *advice.strategy_edits(item, control_plane, adapter, enforce=enforce), *edits(enforce=enforce))
+    own = () if exempt.control_plane else advice.strategy_edits(item, control_plane, adapter, enforce=enforce)
+    notes = (*reasons, *own, *edits(enforce=enforce))
     account = advice.service_account(adapter, found)
     talos = talosctl.release(adapter, control_plane, machines)
     return Cluster(*key, _machine_kinds(client, templates), enforce, notes, adapter.provider, account, talos)

@@ -69,8 +69,8 @@ def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
 
 def _described(site: Site) -> Iterator[str]:
     for each in site.clusters:
-        mode = "enforce" if site.enforces(each) else "watch"
-        yield f"cluster {each.namespace}/{each.name}: {site.provider_of(each)}, {mode} mode"
+        mode = "gated" if site.enforces(each) else "NOT gated (watch mode)"
+        yield f"cluster {each.namespace}/{each.name}: {site.provider_of(each)}, {mode}"
     yield f"runs in namespace {site.argo.namespace}, with the image {site.image.reference}"
 
 
@@ -79,10 +79,14 @@ def existing(client: Client, controllers: list[Object], asked: Asked) -> Config:
     site = load_site(asked.path, for_export=True)
     if contradiction := next(_contradictions(site, asked), None):
         raise Problem(Exit.USAGE, f"{asked.path} {contradiction}")
-    # The notes propose an exemption for each pool that runs would refuse, so they are moot once there is one.
-    noted = {(each.namespace, each.name) for each in site.clusters if not each.exempt.keys}
-    clusters = [each for each in found.clusters(client, controllers) if (each.namespace, each.name) in noted]
-    return Config(site, (), tuple(f"{each}: {note}" for each in clusters for note in each.notes))
+    listed = {(each.namespace, each.name) for each in site.clusters}
+    notes = [f"{asked.path}: {line}" for line in _described(site)]
+    for each in found.clusters(client, controllers, site):
+        if (each.namespace, each.name) in listed:
+            notes += (f"{each}: {note}" for note in each.notes)
+        else:
+            notes.append(f"{each}: left out: {asked.path} does not list it")
+    return Config(site, (), tuple(notes))
 
 
 def _contradictions(site: Site, asked: Asked) -> Iterator[str]:

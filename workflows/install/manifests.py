@@ -17,7 +17,7 @@ from workflows.exporter.gate_notes import crd_first
 from workflows.exporter.overlay import BUNDLE
 from workflows.exporter.programs import OfAProgram
 from workflows.init import register
-from workflows.install import objects
+from workflows.install import gates, objects
 from workflows.install.steps import Step
 from workflows.site import Site, SiteError
 from workflows.terminal.console import Problem, say
@@ -83,6 +83,7 @@ def _exists(client: Client, reference: objects.Reference) -> bool:
 
 def _apply(client: Client, site: Site, folder: Path, kubeconfig: str | None) -> None:
     built = _kubectl(["kustomize", str(folder.absolute())])
+    gates.require_safe_apply(client, site)  # a commit may have arrived while the operator was reading
     if site.enforced:
         register.install(client)
     where = ["--kubeconfig", kubeconfig] if kubeconfig else []

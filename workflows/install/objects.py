@@ -8,7 +8,7 @@ import yaml
 from guards.core.wording import few
 from guards.kube.access import Kind, pluralized
 from guards.kube.api.client import Client
-from guards.kube.errors import NotFound
+from guards.kube.errors import NotFound, NotServed
 from guards.kube.ports import Object
 from workflows.exporter.overlay import ROOT, rendered
 from workflows.manifests.kustomize import SECRET_GENERATOR
@@ -45,8 +45,11 @@ def exported(site: Site) -> list[Reference]:
 
 
 def listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Reference]:
-    api_version = f"{kind.group}/{client.served_version(kind)}".removeprefix("/")
-    heads = client.list(kind, namespace, labels, lambda each: each["metadata"])
+    try:
+        api_version = f"{kind.group}/{client.served_version(kind)}".removeprefix("/")
+        heads = client.list(kind, namespace, labels, lambda each: each["metadata"])
+    except NotServed:
+        return []
     return [Reference(api_version, kind.name, each.get("namespace", ""), each["name"]) for each in heads]
 
 

@@ -3,9 +3,8 @@
 from contextlib import suppress
 from functools import partial
 
-from guards.core.wording import few
 from guards.exits import Exit
-from guards.kube.access import CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
+from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound, NotServed
 from guards.shared.cli_hints import cli_hint
@@ -13,19 +12,14 @@ from guards.shared.naming import attention_lease_name, drill_metadata, lease_nam
 from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
 from workflows.init import found
 from workflows.init.register import CRD
-from workflows.install import access, objects, sync_period
+from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import Reference
-from workflows.install.pending import held_changes
 from workflows.install.steps import Step
-from workflows.live.reader import reader
 from workflows.live.situation import labels_of
 from workflows.manifests.admission import crd
-from workflows.manifests.metadata import PART_OF
-from workflows.site import Cluster, Site
+from workflows.site import Site
 from workflows.terminal.problem import Problem
-from workflows.terminal.target import Target, resolve
 
-OURS = ",".join(f"{key}={value}" for key, value in PART_OF.items())
 ACTIVE = "workflows.argoproj.io/completed!=true"
 GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
 THE_CRD = Reference(f"{CRD.group}/v1", CRD.name, EVERYWHERE, crd.NAME)
@@ -48,7 +42,8 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
         title = "Delete the orchestrator's other objects, with the records of its runs"
         steps.append(Step(title, partial(_delete, client, rest), _deletions(rest)))
     for cluster in site.clusters:
-        store_only = route is None or not site.enforces(cluster) or not _exists(client, cluster)
+        has_accounts = site.enforces(cluster) and gates.exists(client, cluster.namespace, cluster.name)
+        store_only = route is None or not has_accounts
         steps.append(access.disconnect_step(client, site, cluster, route or access.Route(), store_only=store_only))
     if not _other_permits(client, site):  # installations share the CRD and the controllers
         steps += sync_period.restore_steps(client, found.deployments(client))
@@ -59,70 +54,31 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
 
 def _require_rest(client: Client, site: Site) -> None:
     """Raise Problem unless the gate holds nothing, and no run is active."""
-    listed = {(each.namespace, each.name) for each in site.clusters}
-    gated = set()
-    for binding in _in_namespaces(client, site, BINDING):
-        parts = binding.name.split(".", 2)
-        if len(parts) == 3:  # the other bindings concern a whole namespace
-            gated.add((parts[1], parts[2]))
-    if strangers := sorted(f"{namespace}/{name}" for namespace, name in gated - listed):
-        cause = f"the gate of this installation also holds {few(strangers)}, which the config file does not list"
-        raise Problem(Exit.REFUSED, f"{cause}. Next: add each to `clusters`")
+    gated = gates.gated(client, site)
     for cluster in site.clusters:
-        where, name = _target(site, cluster), f"{cluster.namespace}/{cluster.name}"
-        if runs := _listed(client, WORKFLOW, where.namespace, f"{labels_of(where.parameters)},{ACTIVE}"):
+        where, name = gates.target(site, cluster), f"{cluster.namespace}/{cluster.name}"
+        if runs := objects.listed(client, WORKFLOW, where.namespace, f"{labels_of(where.parameters)},{ACTIVE}"):
             stop = cli_hint("stop", cluster.name, cluster.namespace)
             raise Problem(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
-        if (cluster.namespace, cluster.name) not in gated or not _exists(client, cluster):
-            continue
-        if reasons := held_changes(reader(client, where).poll().poll.snapshot):
-            cause = f"{name} is not at rest, and without the gate its machines could go at once"
-            advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
-            raise Problem(Exit.REFUSED, "\n  ".join([f"{cause}:", *reasons]) + f"\nNext: {advice}")
-
-
-def _target(site: Site, cluster: Cluster) -> Target:
-    return resolve(site, None, {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"})
-
-
-def _exists(client: Client, cluster: Cluster) -> bool:
-    try:
-        client.get(CLUSTER, cluster.namespace, cluster.name)
-    except NotFound:
-        return False
-    return True
-
-
-def _listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Reference]:
-    try:
-        return objects.listed(client, kind, namespace, labels)
-    except NotServed:
-        return []
-
-
-def _in_namespaces(client: Client, site: Site, kind: Kind) -> list[Reference]:
-    """Return the policies or bindings of the clusters' namespaces, whose names are PURPOSE.NAMESPACE[.CLUSTER].
-
-    They are listed, and not taken from the config file, because an earlier config file may have had more.
-    """
-    ours = []
-    for each in _listed(client, kind, EVERYWHERE, OURS):
-        parts = each.name.split(".")
-        if len(parts) > 1 and parts[1] in site.namespaces:
-            ours.append(each)
-    return ours
+        if (cluster.namespace, cluster.name) in gated:
+            gates.require_rest(client, site, cluster)
 
 
 def _other_permits(client: Client, site: Site) -> list[Reference]:
     ours = {(each.namespace, permit_name(each.name)) for each in site.clusters}
-    return [each for each in _listed(client, ROLLOUT_PERMIT, EVERYWHERE, "") if (each.namespace, each.name) not in ours]
+    return [
+        each
+        for each in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, "")
+        if (each.namespace, each.name) not in ours
+    ]
 
 
 def _gate(client: Client, site: Site) -> list[Reference]:
     """Return the objects of the gate, bindings first: without its RolloutPermit, a binding rejects every update."""
     others = _other_permits(client, site)
-    permits = [each for each in _listed(client, ROLLOUT_PERMIT, EVERYWHERE, "") if each not in others]
-    return [*_in_namespaces(client, site, BINDING), *_in_namespaces(client, site, POLICY), *permits]
+    permits = [each for each in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, "") if each not in others]
+    bindings, policies = (gates.policies_or_bindings(client, site, kind) for kind in (BINDING, POLICY))
+    return [*bindings, *policies, *permits]
 
 
 def _remove_gate(client: Client, site: Site, gate: list[Reference]) -> None:
@@ -138,8 +94,8 @@ def _other_objects(client: Client, site: Site) -> list[Reference]:
         for name in (lease_name(cluster.name), attention_lease_name(cluster.name)):
             wanted.append(Reference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
         drills = drill_metadata(cluster.name, cluster.namespace)["labels"]
-        for labels in (labels_of(_target(site, cluster).parameters), *(f"{k}={v}" for k, v in drills.items())):
-            runs += _listed(client, WORKFLOW, site.argo.namespace, labels)
+        for labels in (labels_of(gates.target(site, cluster).parameters), *(f"{k}={v}" for k, v in drills.items())):
+            runs += objects.listed(client, WORKFLOW, site.argo.namespace, labels)
     existing = []
     for each in wanted:
         with suppress(NotServed):
@@ -162,6 +118,6 @@ def _delete(client: Client, references: list[Reference]) -> None:
 
 
 def _delete_crd(client: Client) -> None:
-    if permits := _listed(client, ROLLOUT_PERMIT, EVERYWHERE, ""):  # deleting the CRD would delete them
+    if permits := objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, ""):  # deleting the CRD would delete them
         raise Problem(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
     _delete(client, [THE_CRD])

@@ -2,17 +2,22 @@
 
 from dataclasses import dataclass
 from datetime import timedelta
+from pathlib import Path
 
 from guards.exits import Exit
-from guards.kube.access import CLUSTER
+from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
+from guards.kube.errors import NotFound
+from guards.kube.fields import label
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.catalogue import Check, examine
 from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
 from workflows.doctor.collect import look
 from workflows.doctor.rows import Mark, Row
 from workflows.init import found
-from workflows.install import access, config, manifests, sync_period
+from workflows.install import access, config, gates, manifests, sync_period
 from workflows.install.steps import Step
+from workflows.manifests.metadata import PART_OF
 from workflows.site import Site
 from workflows.terminal.problem import Problem
 
@@ -40,8 +45,10 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     controllers = found.deployments(client)
     chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
     site, root = chosen.site, asked.path.parent
+    of_gates = gates.require_safe_apply(client, site)
+    of_template = _require_own_template(client, site, asked.path)
     exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
-    steps, notes = [*chosen.steps, *exporting], [*chosen.notes, *export_notes]
+    steps, notes = [*chosen.steps, *exporting], [*chosen.notes, *export_notes, *of_template, *of_gates]
     if route:  # before the gate, which holds every machine while runs cannot read its cluster
         route.require_one_cluster(site)
         for cluster in site.enforced:
@@ -53,6 +60,25 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     if asked.shortens_sync_period:
         steps += sync_period.shorten_steps(client, controllers, site)
     return Setup(site, steps, notes)
+
+
+def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:
+    """Refuse a new config file for an existing installation, whose checks and hooks it would drop.
+
+    Return a warning if a hand-written WorkflowTemplate has the name of ours.
+    """
+    name = f"WorkflowTemplate {site.argo.namespace}/{WORKFLOW_TEMPLATE}"
+    try:
+        template = client.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
+    except NotFound:
+        return []
+    if any(label(template, key) != value for key, value in PART_OF.items()):
+        return [f"warning: {name} was not exported by capi-rollout, and will be replaced"]
+    if not path.exists():
+        cause = f"{name} is installed already, and a new {path} would drop its settings. Nothing was changed"
+        advice = "pass its config file with --site; if that is lost, run `capi-rollout init` and restore its keys"
+        raise Problem(Exit.REFUSED, f"{cause}. Next: {advice}")
+    return []
 
 
 def check(client: Client, site: Site) -> list[tuple[Check, Row]]:

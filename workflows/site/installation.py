@@ -81,15 +81,16 @@ class Image(Part):
     @property
     def placeholder_warning(self) -> str:
         """A warning if the image name is a placeholder; otherwise empty."""
-        if not is_placeholder(self.name):
+        if not is_placeholder(self.reference):
             return ""
         risk = "anybody could publish an image under it" if self.name == UNPUBLISHED else "it cannot be pulled"
         return f"image.name {self.name} is a placeholder: {risk}. Set your own (docs/install.md)."
 
 
 def is_placeholder(image: str) -> bool:
-    """Return whether an image is a placeholder: the earlier default, or one at registry.example.org."""
-    return image.partition(":")[0] == UNPUBLISHED or image.startswith("registry.example.org/")
+    """Return whether an image is a placeholder: at registry.example.org, or the earlier default without a digest."""
+    is_pinned = "@" in image  # then no stranger can supply it, and a release may have that name
+    return (image.partition(":")[0] == UNPUBLISHED and not is_pinned) or image.startswith("registry.example.org/")
 
 
 class Remediation(Part):

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from click.testing import Result
 from typer.testing import CliRunner
 
@@ -179,14 +180,35 @@ def the_single_commands_write_the_same_files(lab: Lab) -> None:
     kubectl(lab.management, "patch", "deployment", KUBEADM, "--type=json", "-p", undo)
 
 
-def uninstall_waits_for_runs_and_for_unlisted_clusters(lab: Lab) -> None:
+def no_config_file_releases_a_held_machine(lab: Lab) -> None:
+    installed, config = lab.state(), Path("rollout.yaml").read_text()
+    assert "installed already" in lab.run("install", *IMAGE, "--site", "../new.yaml", "--yes").stderr
+    for old, new in (('"homelab"', '"other"'), ('namespace: "default"', 'namespace: "elsewhere"')):
+        Path("rollout.yaml").write_text(config.replace(old, new))
+        for command in ("install", "uninstall"):
+            assert "also gates default/homelab" in lab.run(command, "--yes").stderr
+
+    cluster = {"name": "homelab", "controlPlaneProvider": "kubeadm"}
+    cluster["infrastructure"] = yaml.safe_load(config)["clusters"][0]["infrastructure"]
+    watching = {"image": yaml.safe_load(config)["image"], "bundle": True, "events": {"enabled": False}}
+    Path("rollout.yaml").write_text(yaml.safe_dump(watching | {"clusters": [cluster]}))
+    assert "will no longer be" in lab.run("install", answer="n\n").stderr
+    (pool,) = lab.get("machinedeployments")["items"]
+    for paused in ("true", None):  # which can hide a change
+        patch = json.dumps({"metadata": {"annotations": {"cluster.x-k8s.io/paused": paused}}})
+        kubectl(lab.management, "patch", "machinedeployment", pool["metadata"]["name"], "--type=merge", "-p", patch)
+        for command in ("install", "uninstall") if paused else ():
+            assert "not at rest" in lab.run(command, "--yes").stderr
+    Path("rollout.yaml").write_text(config)
+    assert lab.state() == installed
+
+
+def uninstall_waits_for_runs(lab: Lab) -> None:
     labels = {"capi-rollout/cluster": "homelab", "capi-rollout/namespace": "default"}
     create(lab.management, item("argoproj.io/v1alpha1", "Workflow", "argo/run", metadata={"labels": labels}))
     installed, config = lab.state(), Path("rollout.yaml").read_text()
     assert "active run" in lab.run("uninstall", "--yes").stderr
     kubectl(lab.management, "-n", "argo", "label", "workflow", "run", "workflows.argoproj.io/completed=true")
-    Path("rollout.yaml").write_text(config.replace('"homelab"', '"other"'))
-    assert "default/homelab" in lab.run("uninstall", "--yes").stderr
     Path("rollout.yaml").write_text(config.replace("protect: strict", "protect: false"))  # its policies are left over
     assert lab.state() == installed
 
@@ -198,7 +220,8 @@ def test_install_asks_first_can_be_repeated_and_is_undone_by_uninstall(
     before = lab.state()
     a_failed_installation_is_repeated(lab)
     the_single_commands_write_the_same_files(lab)
-    uninstall_waits_for_runs_and_for_unlisted_clusters(lab)
+    no_config_file_releases_a_held_machine(lab)
+    uninstall_waits_for_runs(lab)
 
     assert lab.run("uninstall", "--yes").exit_code == 0
     assert lab.state() == before

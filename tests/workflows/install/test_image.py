@@ -53,6 +53,11 @@ def test_a_new_export_without_an_image_name_uses_a_reserved_domain(tmp_path: Pat
     assert exported_images(tmp_path) == {"registry.example.org/capi-rollout/guards:1"}
 
 
+def test_the_earlier_default_is_a_placeholder_unless_it_has_a_digest() -> None:
+    assert image.parse(f"{EARLIER}:1").placeholder_warning
+    assert not image.parse(f"{EARLIER}:1@sha256:{'a' * 64}").placeholder_warning
+
+
 @pytest.mark.thorough
 def test_a_kustomization_that_renames_the_earlier_default_keeps_working(tmp_path: Path) -> None:
     export(written(tmp_path, image={"name": EARLIER, "tag": "1"}), tmp_path)

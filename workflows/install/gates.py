@@ -1,0 +1,88 @@
+"""The gates that are installed already, and the checks that keep `install` and `uninstall` from releasing a machine.
+
+The clusters of a namespace share a policy, and those of an installation share a template. So a config file that omits a
+cluster ends its gate, or leaves it without runs.
+"""
+
+from guards.core.wording import few
+from guards.exits import Exit
+from guards.kube.access import CLUSTER, Kind
+from guards.kube.api.client import Client
+from guards.kube.errors import NotFound
+from guards.kube.fields import items, text
+from guards.shared.cli_hints import cli_hint
+from workflows.doctor.kinds import BINDING, EVERYWHERE
+from workflows.install import objects
+from workflows.install.objects import Reference
+from workflows.install.pending import held_changes
+from workflows.live.reader import reader
+from workflows.manifests.metadata import PART_OF, RUNNER
+from workflows.site import Cluster, Site
+from workflows.terminal.problem import Problem
+from workflows.terminal.target import Target, resolve
+
+OURS = ",".join(f"{key}={value}" for key, value in PART_OF.items())
+Place = tuple[str, str]
+"""The namespace and name of a Cluster."""
+
+
+def policies_or_bindings(client: Client, site: Site, kind: Kind) -> list[Reference]:
+    """Return those of this installation. Their names are PURPOSE.NAMESPACE[.CLUSTER].
+
+    They are listed, and not taken from the config file, because an earlier config file may have had more.
+    """
+    named = [each for each in objects.listed(client, kind, EVERYWHERE, OURS) if "." in each.name]
+    others = {each.name.split(".")[1] for each in named} - set(site.namespaces)
+    ours = {*site.namespaces, *(each for each in others if _runs_namespace(client, each) == site.argo.namespace)}
+    return [each for each in named if each.name.split(".")[1] in ours]
+
+
+def _runs_namespace(client: Client, namespace: str) -> str:
+    """Return where the runs of a namespace's clusters are, or "" if none have access to it."""
+    binding = objects.get(client, Reference("rbac.authorization.k8s.io/v1", "RoleBinding", namespace, RUNNER))
+    return next((text(each, "namespace") for each in items(binding or {}, "subjects")), "")
+
+
+def gated(client: Client, site: Site) -> set[Place]:
+    """Return the Clusters that exist and have a gate of this installation. Raise Problem unless `site` lists them."""
+    found = set()
+    for binding in policies_or_bindings(client, site, BINDING):
+        parts = binding.name.split(".", 2)
+        if len(parts) == 3 and exists(client, parts[1], parts[2]):  # the other bindings concern a whole namespace
+            found.add((parts[1], parts[2]))
+    listed = {(each.namespace, each.name) for each in site.clusters}
+    if omitted := sorted(f"{namespace}/{name}" for namespace, name in found - listed):
+        cause = f"this installation also gates {few(omitted)}, which the config file does not list. Nothing was changed"
+        advice = "use the installation's own rollout.yaml, or add each to `clusters`; `enforce: false` ends a gate"
+        raise Problem(Exit.REFUSED, f"{cause}. Next: {advice}")
+    return found
+
+
+def exists(client: Client, namespace: str, name: str) -> bool:
+    try:
+        client.get(CLUSTER, namespace, name)
+    except NotFound:
+        return False
+    return True
+
+
+def require_rest(client: Client, site: Site, cluster: Cluster) -> None:
+    """Raise Problem if machines of the cluster could go once its gate is gone."""
+    if reasons := held_changes(reader(client, target(site, cluster)).poll().poll.snapshot):
+        cause = f"{cluster.namespace}/{cluster.name} is not at rest, and without the gate its machines could go at once"
+        advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
+        raise Problem(Exit.REFUSED, "\n  ".join([f"{cause}:", *reasons]) + f"\nNext: {advice}")
+
+
+def require_safe_apply(client: Client, site: Site) -> list[str]:
+    """Raise Problem if applying `site` could release a held machine. Return a warning for each gate that it ends."""
+    now, warnings = gated(client, site), []
+    for cluster in site.clusters:
+        if (cluster.namespace, cluster.name) in now and not site.enforces(cluster):
+            require_rest(client, site, cluster)
+            warnings.append(f"warning: {cluster.namespace}/{cluster.name} is gated now, and will no longer be")
+    return warnings
+
+
+def target(site: Site, cluster: Cluster) -> Target:
+    return resolve(site, None, {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"})
