@@ -14,6 +14,8 @@ ACCEPTED = {
     "config.notify.urlSecret: removed",  # 5176d21 rejected any value but null, which is still accepted
     "config.notify{}: now requires receiver",  # `notify: {}` is still accepted
     "call hera_workflow: lost annotation capi-rollout/submitted-by",  # it named the author of every later run
+    # Anybody could register that name. An export keeps it for a kustomization that matches on it.
+    "config.image.name: lost default ghcr.io/capi-rollout/guards",
 }
 """Known interface differences that are not breaking changes."""
 

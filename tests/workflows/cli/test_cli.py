@@ -15,6 +15,7 @@ from tests.support.cli.fakeapi import FakeApi
 from tests.support.cli.fixtures import ROOT, Run
 
 COMMANDS = ("init", "connect", "export", "submit", "plan", "rehearse", "verify", "doctor", "drill", "gate")
+COMMANDS += ("install", "uninstall")
 
 
 @pytest.mark.parametrize("command", [(), *((name,) for name in COMMANDS)])

@@ -328,7 +328,7 @@ def test_minimal_config_loads_with_defaults(tmp_path: Path) -> None:
     assert (site.argo.namespace, site.namespaces, site.image.reference) == (
         "argo",
         ("default",),
-        "ghcr.io/capi-rollout/guards:1.0",
+        "registry.example.org/capi-rollout/guards:1.0",
     )
     assert not site.remediation.enabled
     assert not site.backstop
