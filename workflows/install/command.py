@@ -74,10 +74,13 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         if applies:
             _check(client, found.site)
     commit = f"commit the files in {site.parent.absolute()}, without a change to machines"
+    flag = "" if site == SITE else f" --site {shlex.quote(str(site))}"
     if applies:
-        say(f"Installed. Next: {commit}")
+        first = found.site.clusters[0]
+        drill = f"capi-rollout drill{flag} --cluster {first.namespace}/{first.name}"
+        say(f"Installed. Next:\n  1. Try it in real pods, which replaces nothing: {drill}\n  2. Then {commit}.")
     else:
-        doctor = "capi-rollout doctor" + ("" if site == SITE else f" --site {shlex.quote(str(site))}")
+        doctor = f"capi-rollout doctor{flag}"
         say(f"Nothing is gated until the manifests are applied. Next: {commit}; after the sync, {doctor}")
 
 
@@ -110,11 +113,16 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
 
     Refuses while a run is active, or the gate holds a change. Shows the deletions first, and asks. Your files stay.
     """
-    from workflows.install import access, removal, steps
+    from workflows.exporter.overlay import BUNDLE, ROOT
+    from workflows.init.text import SCHEMA_FILE
+    from workflows.install import access, objects, removal, steps
 
     loaded = load_site(site)
     route = access.Route(workload_kubeconfig or (kubeconfig if workload_context else None), workload_context)
     with management_cluster(kubeconfig, context) as client:
         steps.carry_out(removal.prepare(client, loaded, route if connects else None), (), yes=yes)
-    folders = "overlay/install, and argo-workflows and capi-rollout in overlay/management"
-    say(f"Uninstalled. Next: remove {site} from git, and its generated files in {folders}")
+    say("Uninstalled. Next: remove these from git, except for files that you have added to them:")
+    for name in (site.name, SCHEMA_FILE, BUNDLE, *objects.FOLDERS):
+        if (site.parent / name).exists():
+            say(f"  {site.parent / name}")
+    say(f"  {site.parent / ROOT / 'argo-cd'}, unless Argo CD uses its health checks")

@@ -14,7 +14,9 @@ from guards.shared.text import clauses
 from workflows.report.record import Delay, Slot
 
 NOTICEABLE = timedelta(minutes=1)
-"""A shorter wait is the ordinary overhead of polls, pods and the final stability period."""
+"""A shorter wait is the ordinary overhead of polls and pods."""
+AT_THE_END = timedelta(minutes=2)
+"""The same for the wait that ends a run. It includes the final stability period, whatever hold began it."""
 PROGRESS = ("next", "permit")
 """The rules that announce that nothing holds the next machine any more."""
 IN_TURN = ("order", "quorum", "budget", "replacement", "scope", "hook")
@@ -29,14 +31,15 @@ Period = tuple[datetime, datetime]
 def delays(
     events: Sequence[Event], slots: Iterable[Slot], run: Period, *, queued: Sequence[Delay], hooks: Sequence[Delay]
 ) -> tuple[Delay, ...]:
-    """Return the waits of at least `NOTICEABLE`, oldest first.
+    """Return the waits that exceed the ordinary overhead, oldest first.
 
     `queued` and `hooks` are the periods in which the run waited for the fleet's semaphore, and in which hooks ran.
     """
     found, reasons = list(queued), _reasons(events)
     for since, until in _gaps([*_replacing(slots), *((each.since, each.until) for each in queued)], *run):
         found += _attributed(since, until, reasons, hooks)
-    return tuple(sorted((each for each in found if each.time >= NOTICEABLE), key=lambda each: each.since))
+    costly = [each for each in found if each.time >= (AT_THE_END if each.until == run[1] else NOTICEABLE)]
+    return tuple(sorted(costly, key=lambda each: each.since))
 
 
 def _replacing(slots: Iterable[Slot]) -> Iterator[Period]:

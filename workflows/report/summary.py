@@ -168,11 +168,14 @@ def clock(instant: datetime) -> str:
 
 def cells(slot: Slot) -> tuple[str, ...]:
     longest = max(slot.away, key=lambda span: span.time)
+    reason = longest.waits_for or longest.state
+    if slot.is_ready:  # the details of a wait that is over would only be cut off
+        reason = reason.partition(": ")[0]
     return (
         slot.was or "unknown",
         slot.now if slot.now != slot.was else "",
         clock(slot.away[0].since),
         clock(slot.spans[-1].since) if slot.is_ready else f"{slot.spans[-1].state} at the end",
         about(slot.down),
-        f"{printable(longest.waits_for or longest.state, 50)}, {format_duration(longest.time)}",
+        f"{printable(reason, 50)}, {format_duration(longest.time)}",
     )

@@ -81,7 +81,9 @@ def closed_pipe() -> Iterator[IO[str]]:
 def test_stdout_failure_tests_cover_every_command_except_those_that_set_up() -> None:
     """These have no result of their own on stdout. `install` prints rows of `doctor`, in the same way."""
     commands = {each.name or each.callback.__name__ for each in app.registered_commands if each.callback}
-    assert commands - {"init", "install", "uninstall"} == {line.split()[0] for line in SPEAKS if not line.startswith("-")}
+    assert commands - {"init", "install", "uninstall"} == {
+        line.split()[0] for line in SPEAKS if not line.startswith("-")
+    }
 
 
 @pytest.mark.thorough

@@ -221,7 +221,7 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
         "kubectl get configmaps",
     ),
     "edited": ("template", edited, "differs from what export writes: spec.priority", "export --diff"),
-    "no run yet": ("image", own_image, "quay.io/me/guards:1", "submit --cluster homelab --watch"),
+    "no run yet": ("image", own_image, "quay.io/me/guards:1", "drill --cluster homelab"),
     "placeholder": ("image", lambda cluster: cluster.remove("Pod", "capi-homelab"), "is a placeholder", "export"),
     "just installed": ("last-event", installed_later, "is older than the Sensor", "kubectl get workflows"),
     "made up for": ("last-event", submitted("all"), "manually", "kubectl get workflows"),

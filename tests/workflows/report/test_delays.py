@@ -45,6 +45,8 @@ CASES = {
     "a hold that outlasts it": ([*away(0, 10), held(1, "check"), held(5, "budget")], [period(10, 60, "check")]),
     "less than a minute": ([held(0, "soak"), *away(0.9, 60)], []),
     "a minute": ([held(0, "soak"), *away(1, 60)], [period(0, 1, "soak")]),
+    "the final stability period": ([*away(0, 58.8), held(58.8, "heartbeat")], []),
+    "a longer wait at the end": ([*away(0, 58), held(58, "heartbeat")], [period(58, 60, "heartbeat")]),
     "one hold after another": (
         [held(0, "approval"), held(20, "window")],
         [period(0, 20, "approval"), period(20, 60, "window")],

@@ -69,7 +69,9 @@ def _without_argo_cd(facts: Facts) -> Row:
     names = {text(each, "metadata", "name") for each in facts.all(DEPLOYMENT, EVERYWHERE)}
     if "kustomize-controller" in names:
         return good("not needed: this cluster uses Flux")
-    return unknown(f"{SETTINGS} not found; if Argo CD runs in another cluster, install the health checks there")
+    return unknown(
+        f"{SETTINGS} not found. Ignore this without Argo CD; if it runs in another cluster, install the health checks there"
+    )
 
 
 def credentials(facts: Facts) -> Iterator[Row]:

@@ -117,8 +117,8 @@ def image(facts: Facts) -> Iterator[Row]:
         fix = "set image in rollout.yaml, then capi-rollout export"
         yield unknown(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
     else:
-        submit = cli_hint("submit", site.clusters[0].name, "", "--watch")
-        yield unknown(f"no pod has run {' '.join(sorted(wanted)) or 'the image'} yet", submit)
+        drill = cli_hint("drill", site.clusters[0].name)
+        yield unknown(f"no pod has run {' '.join(sorted(wanted)) or 'the image'} yet", drill)
 
 
 def _state(pod: Object, images: set[str]) -> Object | None:
