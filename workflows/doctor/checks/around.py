@@ -69,9 +69,8 @@ def _without_argo_cd(facts: Facts) -> Row:
     names = {text(each, "metadata", "name") for each in facts.all(DEPLOYMENT, EVERYWHERE)}
     if "kustomize-controller" in names:
         return good("not needed: this cluster uses Flux")
-    return unknown(
-        f"{SETTINGS} not found. Ignore this without Argo CD; if it runs in another cluster, install the health checks there"
-    )
+    advice = "Ignore this without Argo CD; if it runs in another cluster, install the health checks there"
+    return unknown(f"{SETTINGS} not found. {advice}")
 
 
 def credentials(facts: Facts) -> Iterator[Row]:
