@@ -1,8 +1,9 @@
-"""A release of the last commit, made with scripts/release against a registry and a package index on loopback."""
+"""A release of this checkout, made with scripts/release against a registry and a package index on loopback."""
 
 import os
 import re
 import shlex
+import shutil
 import socket
 import subprocess
 import sys
@@ -37,14 +38,19 @@ class Shell:
 
 
 def new_shell(home: Path) -> Shell:
-    """Return a shell whose home has pipx and a clone."""
+    """Return a shell whose home has pipx, and in `clone` a copy of the files that a release needs."""
     variables = {name: value for name, value in os.environ.items() if DOWNLOADS.fullmatch(name)} | {
         "HOME": str(home),
         "PATH": f"{home}/.local/bin:{BIN}:/usr/local/bin:/usr/bin:/bin",
         "PIP_COMPILE": "false",  # most of the installation time
     }
     shell = Shell(home, variables)
-    shell(f"git clone --quiet {shlex.quote(str(ROOT))} clone && ln -s {shlex.quote(sys.prefix)} clone/.venv")
+    for folder in ("guards", "workflows", "scripts", "docs", "ci/image"):
+        shutil.copytree(ROOT / folder, home / "clone" / folder, ignore=shutil.ignore_patterns("__pycache__"))
+    for file in ROOT.iterdir():
+        if file.is_file() and not file.name.startswith("."):
+            shutil.copy(file, home / "clone")
+    (home / "clone/.venv").symlink_to(sys.prefix)
     shell(f"{shlex.quote(sys.executable)} -m venv tools && tools/bin/pip install --quiet pipx pypiserver")
     shell("mkdir -p .local/bin && ln -s ~/tools/bin/pipx .local/bin")
     return shell
