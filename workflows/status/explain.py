@@ -118,8 +118,19 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
         lead = "then " if place and remedy.purpose is Purpose.RERUN else ""
         for index, (text, commands) in enumerate(sentences.instructions(remedy)):
             said = printable(_sentence(text if index else lead + text)[:-1], 1_000)
-            yield f"{'    ' if index else '  - '}{said}{':' if commands else ''}"
+            first, *more = _broken(f"{said}{':' if commands else ''}")
+            yield f"{'    ' if index else '  - '}{first}"
+            yield from (f"    {line}" for line in more)
             yield from (INDENT + printable(command, sentences.UNLIMITED) for command in commands)
+
+
+def _broken(text: str) -> Iterator[str]:
+    """Yield the text in lines of at most LINE characters, as far as it has commas to break after."""
+    while len(text) > LINE and ", " in text[:LINE]:
+        end = text.rindex(", ", 0, LINE) + 1
+        yield text[:end]
+        text = text[end + 1 :]
+    yield text
 
 
 def _details_of(insight: Insight) -> list[str]:

@@ -54,7 +54,7 @@ def test_closing_a_replacement_does_not_spare_the_operator_from_naming_the_machi
     world.cluster.advance(700)
     with_a_run, alone = (each for each in world.remedies() if "close the replacement" in each.text)
     assert (with_a_run.loss, with_a_run.names) == ("data", ("a-2",))
-    assert world.terminal.run(alone.text.partition(": ")[2]).exit == 0
+    assert world.terminal.run(f"{alone.text.partition(': ')[2]} --yes").exit == 0
     assert (world.run("--acknowledge").exit, "a-2" in world.removed) == (3, False)
 
 
