@@ -26,8 +26,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Assign pytest-xdist groups: one for all tests that share scenarios (marker `plays`), and one per module for the
     rest.
 
-    The groups apply with `-n 4 --dist loadgroup`.
+    The groups apply with `-n 4 --dist loadgroup`. The installation takes longest, so it must not start last.
     """
+    items.sort(key=lambda item: item.path != Path(__file__).with_name("test_install.py"))
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.xdist_group("stage" if item.get_closest_marker("plays") else item.path.stem))
