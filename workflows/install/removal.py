@@ -35,7 +35,8 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
         route.require_one_cluster(site)
     _require_rest(client, site)
     steps = []
-    if gate := _gate(client, site):
+    permits, of_others = _permits(client, site)
+    if gate := _gate(client, site, permits):
         remove = partial(_remove_gate, client, site, gate)
         steps.append(Step("Remove the gate", remove, _deletions(gate), WARNINGS))
     if rest := _other_objects(client, site):
@@ -45,7 +46,7 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
         has_accounts = site.enforces(cluster) and gates.exists(client, cluster.namespace, cluster.name)
         store_only = route is None or not has_accounts
         steps.append(access.disconnect_step(client, site, cluster, route or access.Route(), store_only=store_only))
-    if not _other_permits(client, site):  # installations share the CRD and the controllers
+    if not of_others:  # installations share the CRD and the controllers
         steps += sync_period.restore_steps(client, found.deployments(client))
         if objects.get(client, THE_CRD):
             steps.append(Step(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
@@ -64,19 +65,16 @@ def _require_rest(client: Client, site: Site) -> None:
             gates.require_rest(client, site, cluster)
 
 
-def _other_permits(client: Client, site: Site) -> list[Reference]:
-    ours = {(each.namespace, permit_name(each.name)) for each in site.clusters}
-    return [
-        each
-        for each in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, "")
-        if (each.namespace, each.name) not in ours
-    ]
+def _permits(client: Client, site: Site) -> tuple[list[Reference], list[Reference]]:
+    """Return the RolloutPermits of this installation, and those of others."""
+    places = {(each.namespace, permit_name(each.name)) for each in site.clusters}
+    found = objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, "")
+    ours = [each for each in found if (each.namespace, each.name) in places]
+    return ours, [each for each in found if each not in ours]
 
 
-def _gate(client: Client, site: Site) -> list[Reference]:
+def _gate(client: Client, site: Site, permits: list[Reference]) -> list[Reference]:
     """Return the objects of the gate, bindings first: without its RolloutPermit, a binding rejects every update."""
-    others = _other_permits(client, site)
-    permits = [each for each in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, "") if each not in others]
     bindings, policies = (gates.policies_or_bindings(client, site, kind) for kind in (BINDING, POLICY))
     return [*bindings, *policies, *permits]
 
