@@ -16,8 +16,8 @@ from guards.core.gate.machines.attribution import unpermitted
 from guards.core.gate.machines.damage import damage, down_with_data, in_flight
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import is_empty
-from guards.core.gate.plan import Turn, plan, wanted
+from guards.core.gate.machines.removals import Loss, is_empty
+from guards.core.gate.plan import Turn, is_in_step, plan, wanted
 from guards.core.model import Machine
 from guards.core.poll import Poll, age, is_ready, may_be_starting, others
 from guards.core.rollout.rules.counts import counts_of
@@ -50,6 +50,22 @@ def _has_failed(poll: Poll, machine: Machine) -> bool:
     seen = poll.memory.milestones.get(machine.uid)
     has_started = (seen is not None and seen.was_ready) or not may_be_starting(machine, poll)
     return has_started and is_down(machine, poll) and not (is_ready(machine) or is_empty(poll, machine))
+
+
+def removes_empty_workers(poll: Poll, step: Scope) -> bool:
+    """Return whether this is a repair run that can still remove an empty worker, which waits for no hook."""
+    if not poll.parameters.repair:
+        return False
+    awaiting_hooks = {record.successor for record in open_replacements(poll) if record.pending}
+    if any(machine.name in awaiting_hooks for machine in in_flight(poll)):
+        return False  # the run waits for that machine first, and it may need its hooks to become available
+    for turn in plan(poll):
+        if turn.waits or (turn.hold and _ends_the_run(turn.hold)):
+            continue
+        for removal in turn.removals:
+            if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
+                return True
+    return False
 
 
 def needs_an_operator(poll: Poll) -> Finding | None:
