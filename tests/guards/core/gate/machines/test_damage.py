@@ -110,6 +110,34 @@ def test_recorded_last_copies_are_the_listed_machines():
     assert names(recorded_last_copies(make_poll(**recorded("w-1", "uid-w-2", "w-9")))) == ["w-1", "w-2"]
 
 
+def replaced_by(successor: str, *, was_ready: bool = False) -> dict:
+    """Return an open replacement that has seen the last change of an `unbooted` successor's Node."""
+    return {"records": [record("w", successor, was_ready=was_ready, node_changed_at=after(-660))]}
+
+
+NEVER_READY = replaced_by("w-1")
+SUCCESSORS = {
+    "its Node has never been Ready": (NEVER_READY, {}, False),
+    "disks are wiped": (NEVER_READY | storage(Disks.WIPED), {}, False),
+    "disks are kept": (NEVER_READY | storage(Disks.KEPT), {}, True),
+    "it has no Node": (NEVER_READY, {"node": ""}, True),
+    "its record says that it was Ready": (replaced_by("w-1", was_ready=True), {}, True),
+    "its Node may have been Ready": (NEVER_READY, {"node_never_ready": False}, True),
+    "it may have been Available": (NEVER_READY, {"never_available": False}, True),
+    "no replacement is open": ({}, {}, True),
+    "another machine is the successor": (replaced_by("w-2"), {}, True),
+}
+
+
+@pytest.mark.parametrize(("state", "facts", "stays"), **cases(SUCCESSORS))
+def test_recorded_worker_is_forgotten_only_as_a_successor_whose_own_node_has_never_been_ready(state, facts, stays):
+    poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR, **recorded("w-1"), **state), "w-1", **facts)
+    expected = {"w-1"} if stays else set()
+    assert last_copies(poll) == expected
+    assert set(names(recorded_last_copies(poll))) == expected
+    assert note_damage(poll).last_copies == expected
+
+
 REMEMBERED = {
     "two that are down": ({"w": TWO_BROKEN}, {"w-1", "w-2"}),
     "one that has only just come back": ({"w": "new+just-ready new new", **recorded("uid-w-1")}, {"w-1"}),
