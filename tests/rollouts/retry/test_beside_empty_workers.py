@@ -75,6 +75,10 @@ def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_need_a_name(
     assert_ends_at_once(world, REPAIR)
 
 
+def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_are_outside_its_scope():
+    assert_ends_at_once(beside_empty_workers(), "--repair --scope control-plane")
+
+
 def test_failed_hook_ends_an_ordinary_run_at_once():
     assert_ends_at_once(beside_empty_workers(budget=3), "--acknowledge --scope workers")
 
@@ -82,3 +86,12 @@ def test_failed_hook_ends_an_ordinary_run_at_once():
 def test_closing_the_replacement_does_not_warn_of_workers_that_have_never_served():
     text = closing(beside_empty_workers()).text
     assert [each for each in (*EMPTY, "last copy") if each in text] == []
+
+
+def test_closing_the_replacement_warns_of_a_down_worker_that_has_served():
+    world = beside_empty_workers()
+    world.git.commit("c")
+    world.fail("c-1")
+    remedy = closing(world)
+    assert says(remedy.text, "c-1", "last copy"), remedy.text
+    assert (remedy.loss, [name for name in EMPTY if name in remedy.text]) == ("data", [])
