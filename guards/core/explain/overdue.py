@@ -9,7 +9,7 @@ from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.hooks import is_due, round_of, subject_of, successor_of
 from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.damage import down_with_data, recorded_last_copies
+from guards.core.gate.machines.damage import down_with_data
 from guards.core.gate.machines.emptiness import never_served
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.plan import plan
@@ -89,8 +89,9 @@ def only_closing(poll: Poll, record: Replacement) -> Remedy:
     if record.pending:  # it discards more than `skipping_hooks`, so it must not ask for less
         text = f"if its hooks are not needed or you have done their work, {text}"
     down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))
-    if unnamed := [m for m in down if m not in recorded_last_copies(poll) and m.name not in never_served(poll)]:
-        text += f", and lets a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
+    # `RunState.last_copies` is no reassurance: `explain` adds to it, but only a run stores it.
+    if unnamed := [m for m in down if m.name not in never_served(poll)]:
+        text += f", and can let a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
     return _discarding(poll, record, text, command)
 

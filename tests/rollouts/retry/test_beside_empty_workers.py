@@ -79,6 +79,13 @@ def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_are_outside_
     assert_ends_at_once(beside_empty_workers(), "--repair --scope control-plane")
 
 
+def test_failed_hook_ends_a_repair_run_whose_new_worker_does_not_boot_either():
+    world = beside_empty_workers()
+    world.git.commit("b", bad=("b", "no-node"))
+    hook_failed_at(world, world.run(REPAIR))
+    assert len(world.removed) == 2
+
+
 def test_failed_hook_ends_an_ordinary_run_at_once():
     assert_ends_at_once(beside_empty_workers(budget=3), "--acknowledge --scope workers")
 

@@ -22,6 +22,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll, age, is_ready, may_be_starting, others
 from guards.core.rollout.rules.counts import counts_of
 from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.rollout.tracking.stall import timeout
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import are, few, names, with_causes
 from guards.parameters import Scope
@@ -56,11 +57,14 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     """Return whether this is a repair run that can still remove an empty worker, which waits for no hook."""
     if not poll.parameters.repair:
         return False
+    progress, limit = timeout(poll, step)
+    if poll.now - progress.at >= limit:
+        return False  # the step would not time out, because it counts as waiting for the hooks
     awaiting_hooks = {record.successor for record in open_replacements(poll) if record.pending}
     if any(machine.name in awaiting_hooks for machine in in_flight(poll)):
         return False  # the run waits for that machine first, and it may need its hooks to become available
     for turn in plan(poll):
-        if turn.waits or (turn.hold and _ends_the_run(turn.hold)):
+        if not poll.parameters.covers(turn.pool.scope) or turn.waits or (turn.hold and _ends_the_run(turn.hold)):
             continue
         for removal in turn.removals:
             if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
