@@ -8,8 +8,9 @@ from guards.kube.errors import Unreachable
 from guards.runner.session import LeaseSession
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import conditions, faults, lifecycle
+from guards.simulator.records import Node
 from tests.rollouts.explaining import WithAnOperator
-from tests.rollouts.repair.outage import Outage, is_repair
+from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, is_repair
 from tests.support.rollouts.harness import pages
 from tests.support.rollouts.kubelets import lease
 from tests.support.rollouts.lab import Lab
@@ -283,6 +284,24 @@ def test_it_stays_if_it_later_looks_empty():
     world.repair().refused("repair")
     assert "b-1" not in world.permitted
     assert (world.repair("b-1").exit, world.removed) == (0, ["a-1", "b-1"])
+
+
+def test_it_stays_if_the_stray_node_turns_out_to_be_its_own_and_looks_as_if_it_was_never_ready():
+    world = Outage({"a": 2, "b": 1}, connected=True, soak=60)
+    cluster = world.cluster
+    cluster.advance(100)
+    world.git.commit("a", bad=("a", "no-node"))
+    world.run(seconds=200)
+    cluster.leases["a-3"] = lease("a-3", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    world.git.revert("a")
+    world.fail("b-1")
+    world.repair(seconds=200)
+    extra_faults.recover(cluster, "b-1")
+    cluster.machine("a-3").node = Node(name="a-3", boot_id="x", status="Unknown", off=True)
+    lifecycle.observe(cluster, cluster.machine("a-3"))
+    cluster.advance(REPAIR_AFTER + 60)
+    world.repair(seconds=300).refused("repair")
+    assert world.permitted == ["a-1"]
 
 
 def test_remediation_does_not_delete_it():

@@ -126,7 +126,7 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(491, id="the second check counts a successor's revoked permit only once"),
         pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
         pytest.param(665, id="the gate is not called down just after a run's last write"),
-        pytest.param(1086, id="a successor's own Node ends the doubt about its predecessor's"),
+        pytest.param(1086, id="the Lease of a predecessor's Node casts no doubt on its successor"),
         pytest.param(1119, id="a repair run waits for the second of two named machines"),
         pytest.param(1218, id="a worker is retried after the control plane's upgrade has begun"),
         pytest.param(1460, id="a deadlock that outlasts a remedy pages again"),

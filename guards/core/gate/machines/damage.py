@@ -8,7 +8,8 @@ from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.recovery import has_recovered, may_be_forgotten
 from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.machines.roster import is_back, is_departing
-from guards.core.gate.machines.tracking import never_ready, tracked
+from guards.core.gate.machines.tracking import tracked
+from guards.core.heartbeats import Heartbeats
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, is_hidden, is_ready, others
 from guards.core.replacements import Replacement
@@ -38,20 +39,7 @@ def _out_of_sight(poll: Poll) -> frozenset[str]:
 def recorded_last_copies(poll: Poll) -> list[Machine]:
     """Return the machines that `RunState.last_copies` lists. A stored state may list them by UID."""
     stored = poll.memory.last_copies
-    if not stored:
-        return []
-    listed = [m for m in poll.snapshot.machines if m.name in stored or m.uid in stored]
-    return [machine for machine in listed if not _has_proved_empty(poll, machine)]
-
-
-def _has_proved_empty(poll: Poll, machine: Machine) -> bool:
-    """Return whether a successor that was listed for a `doubt` has since got its own Node, which was never Ready.
-
-    The runs must have watched that, and its conditions must show it too.
-    """
-    if not machine.node or keeps_disks(poll):
-        return False
-    return machine.name in never_ready(poll) and machine.name in never_served(poll)
+    return [m for m in poll.snapshot.machines if m.name in stored or m.uid in stored] if stored else []
 
 
 def damage(poll: Poll) -> frozenset[str]:
@@ -126,9 +114,16 @@ def doubt(poll: Poll, machine: Machine) -> str:
     if found and machine.has_host and not machine.node and machine.name in never_booted(poll):
         if found.error:
             return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
-        if unclaimed := sorted(set(found.beats).difference(m.node for m in poll.snapshot.machines)):
+        claimed = {m.node for m in poll.snapshot.machines}
+        if unclaimed := sorted(_may_be_its_own(poll, machine, found) - claimed):
             return f"Node {unclaimed[0]} belongs to no Machine, and may run on the host of {machine.name}"
     return ""
+
+
+def _may_be_its_own(poll: Poll, machine: Machine, found: Heartbeats) -> set[str]:
+    """Return the Nodes, except those that this run has seen silent since before the Machine was created."""
+    created = machine.created_at - poll.snapshot.server_ahead
+    return {node for node, beat in found.beats.items() if max(beat.seen_at, poll.memory.started_at) >= created}
 
 
 def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:

@@ -1,5 +1,6 @@
 """Which machines may hold a last copy, and which ones a repair run may remove or must wait for."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -110,34 +111,6 @@ def test_recorded_last_copies_are_the_listed_machines():
     assert names(recorded_last_copies(make_poll(**recorded("w-1", "uid-w-2", "w-9")))) == ["w-1", "w-2"]
 
 
-def replaced_by(successor: str, *, was_ready: bool = False) -> dict:
-    """Return an open replacement that has seen the last change of an `unbooted` successor's Node."""
-    return {"records": [record("w", successor, was_ready=was_ready, node_changed_at=after(-660))]}
-
-
-NEVER_READY = replaced_by("w-1")
-SUCCESSORS = {
-    "its Node has never been Ready": (NEVER_READY, {}, False),
-    "disks are wiped": (NEVER_READY | storage(Disks.WIPED), {}, False),
-    "disks are kept": (NEVER_READY | storage(Disks.KEPT), {}, True),
-    "it has no Node": (NEVER_READY, {"node": ""}, True),
-    "its record says that it was Ready": (replaced_by("w-1", was_ready=True), {}, True),
-    "its Node may have been Ready": (NEVER_READY, {"node_never_ready": False}, True),
-    "it may have been Available": (NEVER_READY, {"never_available": False}, True),
-    "no replacement is open": ({}, {}, True),
-    "another machine is the successor": (replaced_by("w-2"), {}, True),
-}
-
-
-@pytest.mark.parametrize(("state", "facts", "stays"), **cases(SUCCESSORS))
-def test_recorded_worker_is_forgotten_only_as_a_successor_whose_own_node_has_never_been_ready(state, facts, stays):
-    poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR, **recorded("w-1"), **state), "w-1", **facts)
-    expected = {"w-1"} if stays else set()
-    assert last_copies(poll) == expected
-    assert set(names(recorded_last_copies(poll))) == expected
-    assert note_damage(poll).last_copies == expected
-
-
 REMEMBERED = {
     "two that are down": ({"w": TWO_BROKEN}, {"w-1", "w-2"}),
     "one that has only just come back": ({"w": "new+just-ready new new", **recorded("uid-w-1")}, {"w-1"}),
@@ -202,6 +175,20 @@ def test_empty_worker_without_a_node_is_doubted_if_a_node_may_run_on_its_host(be
     poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR), "w-1", **{"node": ""} | facts)
     found = doubt(with_snapshot(poll, heartbeats=beats), machine_of(poll, "w-1"))
     assert named in found if named else found == ""
+
+
+@pytest.mark.parametrize(
+    ("started", "seen", "ahead", "doubted"),
+    [(-60, -1, 0, False), (-60, 0, 0, True), (0, -60, 0, True), (-60, -5, 5, True), (-60, 1, -5, False)],
+)
+def test_node_that_the_run_has_seen_silent_since_before_the_machine_casts_no_doubt(started, seen, ahead, doubted):
+    """The times are seconds after the Machine's creation. `ahead` is the lead of the API server's clock."""
+    poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR), "w-1", node="")
+    created, found = machine_of(poll, "w-1").created_at, heartbeats("stray")
+    beat = replace(found.beats["stray"], seen_at=created + timedelta(seconds=seen))
+    poll = with_snapshot(poll, heartbeats=replace(found, beats={"stray": beat}), server_ahead=timedelta(seconds=ahead))
+    poll = poll.remembering(started_at=created + timedelta(seconds=started))
+    assert bool(doubt(poll, machine_of(poll, "w-1"))) == doubted
 
 
 CANDIDATES = {
