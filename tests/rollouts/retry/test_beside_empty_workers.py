@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.simulator import faults
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import Offered
@@ -84,6 +85,12 @@ def test_failed_hook_ends_a_repair_run_whose_new_worker_does_not_boot_either():
     world.git.commit("b", bad=("b", "no-node"))
     hook_failed_at(world, world.run(REPAIR))
     assert len(world.removed) == 2
+
+
+def test_failed_hook_ends_a_repair_run_at_once_if_the_pool_of_the_empty_workers_is_paused():
+    world = beside_empty_workers()
+    faults.pause(world.cluster, "MachineDeployment", "b")
+    assert_ends_at_once(world, REPAIR)
 
 
 def test_failed_hook_ends_an_ordinary_run_at_once():
