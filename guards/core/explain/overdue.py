@@ -7,7 +7,7 @@ from guards.core.explain.retry_runs import retry_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.hooks import is_due, round_of, subject_of, successor_of
-from guards.core.gate.conditions.records import open_replacements, pool_reference
+from guards.core.gate.conditions.records import open_replacements, pool_reference, unproven_successors
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import down_with_data
 from guards.core.gate.machines.emptiness import never_served
@@ -56,9 +56,7 @@ def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
             yield from _skipping_hooks(poll, record)
     removals = (each for turn in plan(poll) for each in turn.removals if each.key == wait.before)
     machine = next((machine for removal in removals for machine in removal.machines), None)
-    # If a successor does not work, the next machine is the one that has the last copy.
-    suspects = {each.successor for each in _holding_records(poll, wait) if each.was_ready}
-    if machine and suspects <= {machine.name}:
+    if machine and not unproven_successors(_holding_records(poll, wait), [machine]):
         skipped = "".join(f", and {each.closing_discards}" for each in started[:2])
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}{skipped}"
         yield commands.overriding(poll, machine, text)

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.rollouts.repair.outage import Outage
+from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import Offered
 from tests.rollouts.replicated.scenario import NO_STORAGE
 
@@ -37,3 +38,8 @@ def correct(world: Outage, *pools: str) -> None:
 def retries(world: Outage) -> list[Offered]:
     """Return the remedies of `explain` that name a machine for a run."""
     return [each for each in world.remedies() if " submit " in each.text and "--machine" in each.text]
+
+
+def everything_printed(world: Outage, run: Workflow) -> str:
+    """Return the run's message, all notifications and the remedies of `explain`."""
+    return "\n".join([run.sentence, *(each.text for each in (*world.history.notices, *world.remedies()))])

@@ -5,7 +5,7 @@ import pytest
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import retries, reverted
+from tests.rollouts.retry.stalled import GUARDS, everything_printed, retries, reverted
 
 pytestmark = pytest.mark.thorough
 
@@ -33,3 +33,16 @@ def test_cycle_offers_an_override_beside_a_doubtful_successor_only_if_no_worker_
     world.run(seconds=300)
     page = [each.text for each in world.history.notices if "[cycle]" in each.text][-1]
     assert (CREATES in page, "gate open" in page) == (joins, not joins)
+    assert ("the storage of cp-4" in page) == (not joins)
+
+
+@GUARDS
+def test_cycle_through_a_shared_budget_offers_no_override_beside_a_doubtful_successor(guard):
+    world = Outage({"a": 1, "c": 0}, copies=3, storage_pools=("cp",), shared_budget=True, **guard)
+    for pool in ("cp", "c"):
+        world.cluster.change(pool, version="v1.35.1")
+    world.git.commit("cp", bad=("cp", NO_STORAGE))
+    world.on("ready", world.cluster.scale, "c", 1, delay=10)
+    world.run(seconds=300)
+    printed = everything_printed(world, world.run("--acknowledge", seconds=900))
+    assert (CREATES in printed, "gate open" in printed) == (True, False)

@@ -16,7 +16,13 @@ from guards.core.gate.conditions.data_safety import (
     stranded_workers,
     with_data,
 )
-from guards.core.gate.conditions.records import is_guarded, open_replacements, other_replacements, pool_of
+from guards.core.gate.conditions.records import (
+    is_guarded,
+    open_replacements,
+    other_replacements,
+    pool_of,
+    unproven_successors,
+)
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import is_open
 from guards.core.gate.machines.order import living
@@ -44,11 +50,12 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
     if not is_guarded(poll, key_of(pool)) or len(going) <= limit:
         return
     count = len(living(poll.snapshot.machines_in(pool)))
-    postpone = safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")
-    together = commands.overriding(poll, going[0], "remove them together, which skips their checks and hooks")
+    ways = [safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
+    if not unproven_successors(open_replacements(poll), going):
+        ways.append(commands.overriding(poll, going[0], "remove them together, which skips their checks and hooks"))
     limits = f"the soak time, checks or hooks allow {limit} at a time"
     text = f"Cluster API would remove {len(going)} machines in one write, and {limits}"
-    yield Finding("scale-down", text, remedies=(postpone, together))
+    yield Finding("scale-down", text, remedies=tuple(ways))
 
 
 def _already_open(request: Request) -> Iterator[Finding]:

@@ -251,7 +251,7 @@ REPLACEMENTS = {
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
     "never-ready-successor": ("cp", UPGRADE | {"w": HOSTLESS, "records": [record("w", "w-1", was_ready=False)]}, None),
-    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"starting with cp-1: {OPEN} cp-1 ")),
+    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"the storage of w-1 works: {OPEN} cp-1 ")),
     "rebooting-successor": ("cp", UPGRADE | {"w": "old+rebooting old old"}, ("replacement", "w-1 is open")),
     "up-to-date-successor": (
         "cp",
