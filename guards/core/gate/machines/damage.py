@@ -121,9 +121,13 @@ def doubt(poll: Poll, machine: Machine) -> str:
 
 
 def _may_be_its_own(poll: Poll, machine: Machine, found: Heartbeats) -> set[str]:
-    """Return the Nodes, except those that this run has seen silent since before the Machine was created."""
+    """Return the Nodes, except those that this run has seen silent since before it saw the Machine created."""
+    if machine.uid in damage(poll):  # it is older than the run
+        return set(found.beats)
+    if poll.memory.ages_since is not None and poll.memory.ages_since > poll.memory.started_at:
+        return set(found.beats)  # the clock has been stepped, so the Machine may look newer than it is
     created = machine.created_at - poll.snapshot.server_ahead
-    return {node for node, beat in found.beats.items() if max(beat.seen_at, poll.memory.started_at) >= created}
+    return {node for node, beat in found.beats.items() if beat.seen_at >= created}
 
 
 def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:

@@ -177,17 +177,24 @@ def test_empty_worker_without_a_node_is_doubted_if_a_node_may_run_on_its_host(be
     assert named in found if named else found == ""
 
 
-@pytest.mark.parametrize(
-    ("started", "seen", "ahead", "doubted"),
-    [(-60, -1, 0, False), (-60, 0, 0, True), (0, -60, 0, True), (-60, -5, 5, True), (-60, 1, -5, False)],
-)
-def test_node_that_the_run_has_seen_silent_since_before_the_machine_casts_no_doubt(started, seen, ahead, doubted):
-    """The times are seconds after the Machine's creation. `ahead` is the lead of the API server's clock."""
-    poll = with_machine(make_poll(w="old+unbooted old old", **REPAIR), "w-1", node="")
-    created, found = machine_of(poll, "w-1").created_at, heartbeats("stray")
-    beat = replace(found.beats["stray"], seen_at=created + timedelta(seconds=seen))
+SILENT = {
+    "since before the Machine was created": (-1, 0, {}, False),
+    "only since then": (0, 0, {}, True),
+    "since then, on an API server whose clock is ahead": (-5, 5, {}, True),
+    "since before, on an API server whose clock is behind": (1, -5, {}, False),
+    "but the run found the Machine when it began": (-1, 0, {"damage": frozenset({"uid-w-1"})}, True),
+    "but the clock was stepped during the run": (-1, 0, {"started_at": after(-60), "ages_since": after(-59)}, True),
+    "and the clock was stepped before the run": (-1, 0, {"started_at": after(-60), "ages_since": after(-60)}, False),
+}
+
+
+@pytest.mark.parametrize(("seen", "ahead", "memory", "doubted"), **cases(SILENT))
+def test_whether_a_stray_node_casts_doubt_if_it_has_been_silent(seen, ahead, memory, doubted):
+    """`seen` is its last heartbeat, in seconds after the Machine's creation."""
+    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node="").remembering(**memory)
+    found = heartbeats("stray")
+    beat = replace(found.beats["stray"], seen_at=machine_of(poll, "w-1").created_at + timedelta(seconds=seen))
     poll = with_snapshot(poll, heartbeats=replace(found, beats={"stray": beat}), server_ahead=timedelta(seconds=ahead))
-    poll = poll.remembering(started_at=created + timedelta(seconds=started))
     assert bool(doubt(poll, machine_of(poll, "w-1"))) == doubted
 
 
