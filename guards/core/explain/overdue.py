@@ -56,7 +56,7 @@ def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
             yield from _skipping_hooks(poll, record)
     removals = (each for turn in plan(poll) for each in turn.removals if each.key == wait.before)
     machine = next((machine for removal in removals for machine in removal.machines), None)
-    if machine and not unproven_successors(_holding_records(poll, wait), [machine]):
+    if machine and not unproven_successors(poll, [machine]):
         skipped = "".join(f", and {each.closing_discards}" for each in started[:2])
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}{skipped}"
         yield commands.overriding(poll, machine, text)

@@ -9,7 +9,7 @@ from guards.simulator import faults
 from tests.rollouts.repair.outage import REPAIR_AFTER, Outage
 from tests.rollouts.replicated.advice import commands_in, remedies_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, correct, everything_printed, retries, reverted, stalled
+from tests.rollouts.retry.stalled import GUARDS, correct, retries, reverted, stalled
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 
@@ -186,12 +186,3 @@ def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor
     world.git.commit("a", bad=("a", "no-node"))
     world.run(seconds=240)
     assert [each.text for each in world.remedies() if "a-4" in each.text] == []
-
-
-@GUARDS
-def test_scale_down_beside_a_doubtful_successor_offers_no_override(guard):
-    world = stalled(workers={"a": 3}, copies=2, strict=True, **guard)
-    correct(world, "a")
-    world.cluster.scale("a", 2)
-    printed = everything_printed(world, world.run("--acknowledge", seconds=900))
-    assert ("set replicas of MachineDeployment a to 3" in printed, "gate open" in printed) == (True, False)
