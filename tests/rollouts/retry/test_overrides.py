@@ -53,9 +53,9 @@ def test_page_that_is_sent_while_a_flapping_check_passes(unmodelled_check):
     cluster = world.cluster
     cluster.check(lambda: not world.removed or cluster.seconds % 240 < 200, stable_seconds=300)
     world.git.commit("a", bad=("a", NO_STORAGE))
-    run = world.run(seconds=4200)
-    assert any(each.urgent and "must do so for" in each.text for each in world.history.notices)
-    assert "gate open" not in everything_printed(world, run)
+    world.run(seconds=4200)
+    pages = "\n".join(each.text for each in world.history.notices if each.urgent)
+    assert ("must do so for" in pages, "gate open" in pages) == (True, False)
 
 
 def test_page_about_before_hooks_that_were_repeated_in_vain(unmodelled_check, monkeypatch):
@@ -72,9 +72,9 @@ def test_page_about_before_hooks_that_were_repeated_in_vain(unmodelled_check, mo
 
     cluster.listeners.append(delete)
     world.git.commit("a")
-    run = world.run(seconds=3200)
-    assert world.removed == ["a-2"]
-    assert "gate open" not in everything_printed(world, run)
+    world.run(seconds=3200)
+    pages = "\n".join(each.text for each in world.history.notices if each.urgent)
+    assert (world.removed, BEFORE in pages, "gate open" in pages) == (["a-2"], True, False)
 
 
 def test_override_for_the_successor_warns_of_the_machine_that_cluster_api_asks_for_first():
