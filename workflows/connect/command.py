@@ -72,7 +72,7 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     Repeat it when you change checks, storage, preconditions or hooks: it also removes what is no longer needed. Asks
     before it grants a right that amounts to admin, or replaces a kubeconfig that it did not write.
     """
-    from workflows.connect.request import Request
+    from workflows.connect.request import Request, workload_access
 
     if print_only and (undo or store_only):
         raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
@@ -82,7 +82,7 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     if print_only:
         _print(request.accounts, output)
         return
-    access = workload_kubeconfig or (kubeconfig if workload_context else None), workload_context
+    access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
     with management_cluster(kubeconfig, context) as client:
         result = request.run(client, access, server, store_only=store_only, agree=partial(_agree, yes=yes), tell=say)
     names = "\n".join(account.name for account in request.accounts)

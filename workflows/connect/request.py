@@ -23,6 +23,15 @@ def require_url(server: str | None) -> None:
         raise Problem(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
 
 
+def workload_access(
+    management: str | None, kubeconfig: str | None, context: str | None
+) -> tuple[str | None, str | None]:
+    """Return the workload cluster's kubeconfig and context. A context alone is one of the `management` kubeconfig."""
+    if context and not kubeconfig:
+        return management, context
+    return kubeconfig, context
+
+
 @dataclass(frozen=True, slots=True)
 class Request:
     site: Site

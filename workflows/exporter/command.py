@@ -2,13 +2,17 @@
 
 import shlex
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from guards.exits import Exit
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
 from workflows.terminal.options import SITE, load_site
+
+if TYPE_CHECKING:
+    from workflows.exporter.files import Exported
+    from workflows.site import Site
 
 EXAMPLES = """\b
 examples:
@@ -37,17 +41,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     Talos patches are validated offline with talosctl, if it is on PATH.
     The files of `python` hooks and of `customize` are imported, and so executed, also with --check and --diff.
     """
-    loaded = load_site(site, for_export=True)
-    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to  # slow: Hera
-    from workflows.exporter.programs import OfAProgram
-    from workflows.site import SiteError
-
-    try:
-        found = export_to(loaded, site.parent, check=check or diff, image=image, only=only, is_cli=True)
-    except SiteError as error:
-        raise Problem(Exit.USAGE, str(error)) from error
-    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
-        raise Problem(Exit.REFUSED, str(error)) from error
+    found = export_files(load_site(site, for_export=True), site.parent, check=check or diff, image=image, only=only)
     rows = [{"path": str(change.path), "change": change.verb} for change in found.changes]
     todos = [{"path": str(todo.path), "add": todo.add, "remove": todo.remove} for todo in found.todos]
     changed = [f"{row['change']} {row['path']}" for row in rows]
@@ -64,6 +58,20 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     if (check or diff) and (rows or todos):
         raise Problem(Exit.REFUSED, _differs(len(rows), len(found.files), len(todos), _writing(site, only, image)))
     say(f"{len(found.files)} files, {len(rows)} written" if rows else f"{len(found.files)} files are up to date")
+
+
+def export_files(site: "Site", root: Path, *, check: bool, image: bool = False, only: str | None = None) -> "Exported":
+    """Export for a command, which reports each refusal as a Problem."""
+    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to  # slow: Hera
+    from workflows.exporter.programs import OfAProgram
+    from workflows.site import SiteError
+
+    try:
+        return export_to(site, root, check=check, image=image, only=only, is_cli=True)
+    except SiteError as error:
+        raise Problem(Exit.USAGE, str(error)) from error
+    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
+        raise Problem(Exit.REFUSED, str(error)) from error
 
 
 def _writing(site: Path, only: str | None, image: bool) -> str:

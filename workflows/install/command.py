@@ -57,12 +57,13 @@ def install(  # noqa: PLR0913 - a parameter is a flag
 
     Shows these changes first, and asks. Repeat it after a failure, and after you change rollout.yaml or a hook.
     """
+    from workflows.connect.request import workload_access
     from workflows.init.image import parse
     from workflows.install import access, config, setup, steps
 
     if not site.parent.is_dir():
         raise Problem(Exit.USAGE, f"{site.parent} is not a folder. Next: create it, or correct --site")
-    route = access.Route(workload_kubeconfig or (kubeconfig if workload_context else None), workload_context, server)
+    route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context), server)
     step_image = None if image is None else parse(image)
     asked = config.Asked(site, step_image, cluster, namespace, applies, shortens, (route.kubeconfig, route.context))
     with management_cluster(kubeconfig, context) as client:
@@ -113,12 +114,13 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
 
     Refuses while a run is active, or the gate holds a change. Shows the deletions first, and asks. Your files stay.
     """
+    from workflows.connect.request import workload_access
     from workflows.exporter.overlay import BUNDLE, ROOT
     from workflows.init.text import SCHEMA_FILE
     from workflows.install import access, objects, removal, steps
 
     loaded = load_site(site)
-    route = access.Route(workload_kubeconfig or (kubeconfig if workload_context else None), workload_context)
+    route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context))
     with management_cluster(kubeconfig, context) as client:
         steps.carry_out(removal.prepare(client, loaded, route if connects else None), (), yes=yes)
     say("Uninstalled. Next: remove these from git, except for files that you have added to them:")

@@ -12,14 +12,13 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.errors import NotServed
-from workflows.exporter.files import Exported, HandWritten, OtherImage, Unreadable, Unwritable, export_to
+from workflows.exporter.command import export_files
 from workflows.exporter.gate_notes import crd_first
 from workflows.exporter.overlay import BUNDLE
-from workflows.exporter.programs import OfAProgram
 from workflows.init import register
 from workflows.install import gates, objects
 from workflows.install.steps import Step
-from workflows.site import Site, SiteError
+from workflows.site import Site
 from workflows.terminal.console import Problem, say
 from workflows.terminal.options import load_site
 
@@ -29,7 +28,7 @@ TIMEOUT = 300
 
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], list[str]]:
     """Return the step that writes the files, unless they are up to date, and the notes of `export`."""
-    found = _export(site, path.parent, check=True)
+    found = export_files(site, path.parent, check=True)
     if not found.has_image:
         raise Problem(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
     todos = [each.text().rstrip() for each in found.todos]
@@ -41,22 +40,13 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], 
         return [], notes
 
     def write() -> None:
-        _export(load_site(path, for_export=True), path.parent, check=False)
+        export_files(load_site(path, for_export=True), path.parent, check=False)
 
     if all(each.old is None for each in found.changes):
         details: tuple[str, ...] = (f"create {len(found.changes)} files",)
     else:
         details = tuple(f"{each.verb} {each.path}" for each in found.changes)
     return [Step(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
-
-
-def _export(site: Site, root: Path, *, check: bool) -> Exported:
-    try:
-        return export_to(site, root, check=check, image=False, only=None, is_cli=True)
-    except SiteError as error:
-        raise Problem(Exit.USAGE, str(error)) from error
-    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
-        raise Problem(Exit.REFUSED, str(error)) from error
 
 
 def apply_step(client: Client, site: Site, root: Path, kubeconfig: str | None) -> Step:

@@ -18,7 +18,7 @@ from guards.library.results import Finding, public_findings
 from guards.parameters import as_texts
 from guards.runner.follower import Unfinished
 from guards.shared.text import described, in_python_terms
-from workflows.connect.request import Request
+from workflows.connect.request import Request, workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
 from workflows.submission import workflow
@@ -202,7 +202,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
     with public_errors():
         site = as_site(site)
         request = Request.of(site, target_of(site, cluster, None, None), undo=False)
-        access = workload_kubeconfig or (kubeconfig if workload_context else None), workload_context
+        access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
             request.run(client, access, server, store_only=False, agree=agree, tell=said.append)
     return said

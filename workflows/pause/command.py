@@ -1,6 +1,5 @@
 """The `brake` and `release` commands: their options, output and exit codes."""
 
-import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Annotated
 
@@ -10,6 +9,7 @@ from guards.exits import Exit
 from guards.shared.naming import PAUSED_ANNOTATION
 from guards.shared.text import printable
 from workflows.live.reader import OF_A_RUN, reader
+from workflows.terminal.confirm import confirm
 from workflows.terminal.console import Problem, reported, say
 from workflows.terminal.options import Which, parameter_flags
 from workflows.terminal.program import as_typed
@@ -132,9 +132,4 @@ def goes_on(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
 
 def ask(text: str, yes: bool) -> None:
     typer.echo(text)
-    if yes:
-        return
-    if not sys.stdin.isatty():
-        raise Problem(Exit.USAGE, "cannot ask for confirmation: stdin is not a terminal. Next: rerun with --yes")
-    if not typer.confirm("Continue?"):
-        raise Problem(Exit.REFUSED, "nothing was changed")
+    confirm(yes=yes)
