@@ -88,7 +88,7 @@ def only_closing(poll: Poll, record: Replacement) -> Remedy:
         text = f"if its hooks are not needed or you have done their work, {text}"
     down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))
     # `RunState.last_copies` is no reassurance: `explain` adds to it, but only a run stores it.
-    if unnamed := [m for m in down if m.name not in never_served(poll)]:
+    if unnamed := [m for m in down if m.name not in never_served(poll) and not may_come_up(poll, m)]:
         text += f", and can let a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
     return _discarding(poll, record, text, command)
