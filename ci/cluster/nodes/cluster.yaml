@@ -62,9 +62,9 @@ metadata:
   namespace: ${name}
   annotations: {controlplane.cluster.x-k8s.io/skip-coredns: ""}
 spec:
-  replicas: 3
+  replicas: ${control_planes}
   version: ${version}
-  rollout: {strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0}}}
+  rollout: {strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: ${surge}}}}
   machineTemplate:
     spec: {infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, kind: DevMachineTemplate, name: ${name}}}
   kubeadmConfigSpec:

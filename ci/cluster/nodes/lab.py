@@ -38,16 +38,16 @@ def up(name: str) -> None:
     create(name, pulled.node_image())
 
 
-def create(name: str, image: str) -> None:
+def create(name: str, image: str, control_planes: int = 3) -> None:
     """Create the workload cluster from this node image if it is missing, and wait until all machines are Ready."""
     folder(name).mkdir(parents=True, exist_ok=True)
     (folder(name) / "rollout.yaml").write_text(yaml.safe_dump(site(name), sort_keys=False))
     if not kube.kubectl("-n", name, "get", "machinedeployments", "-o", "name"):
         version = docker.shows("docker", "run", "--rm", "--entrypoint=cat", image, "/kind/version").strip()
-        kube.apply(manifest(name, image, version))
+        kube.apply(manifest(name, image, version, control_planes))
     say(f"waiting for the machines; watch them: kubectl -n {name} get machines -w")
-    pools = f"kubeadmcontrolplane/{name}-cp", f"machinedeployment/{name}-workers"
-    kube.kubectl("-n", name, "wait", *pools, "--for=jsonpath={.status.readyReplicas}=3", "--timeout=20m")
+    for pool, count in (f"kubeadmcontrolplane/{name}-cp", control_planes), (f"machinedeployment/{name}-workers", 3):
+        kube.kubectl("-n", name, "wait", pool, f"--for=jsonpath={{.status.readyReplicas}}={count}", "--timeout=20m")
     encoded = kube.kubectl("-n", name, "get", "secret", f"{name}-kubeconfig", "-o", "jsonpath={.data.value}")
     (folder(name) / "kubeconfig").touch(mode=0o600)
     (folder(name) / "kubeconfig").write_bytes(base64.b64decode(encoded))
@@ -85,10 +85,11 @@ def management_cluster() -> None:
         kind.up("capi", (), config)
 
 
-def manifest(name: str, image: str, version: str) -> str:
+def manifest(name: str, image: str, version: str, control_planes: int = 3) -> str:
     network = base64.b64encode((HERE / "network.sh").read_bytes()).decode()
     template = Template((HERE / "cluster.yaml").read_text())
-    return template.substitute(name=name, image=image, version=version, network=network)
+    size = {"control_planes": control_planes, "surge": 0 if control_planes >= 3 else 1}  # the provider's own rule
+    return template.substitute(size, name=name, image=image, version=version, network=network)
 
 
 def site(name: str) -> dict[str, object]:

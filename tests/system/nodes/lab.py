@@ -153,6 +153,11 @@ class Lab:
         bootstrap = {"configRef": template["metadata"]}
         self.management.patch(self.workers, {"spec": {"template": {"spec": {"bootstrap": bootstrap}}}})
 
+    def add_to_first_template(self, command: str) -> None:
+        """Add one of the `preKubeadmCommands` for all later workers. Changing a template in place starts no rollout."""
+        change = {"op": "add", "path": "/spec/template/spec/preKubeadmCommands/-", "value": command}
+        self.management("patch", f"kubeadmconfigtemplate/{self.name}", "--type=json", "-p", json.dumps([change]))
+
     def change_control_plane(self, *commands: str) -> None:
         """Trigger a control-plane rollout with a new bootstrap configuration that has these additional
         `preKubeadmCommands`.

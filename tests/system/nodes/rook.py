@@ -14,7 +14,7 @@ from ci.cluster import render
 from ci.cluster.kind.offline.upgradable import ROOK
 from ci.cluster.settings import pins
 from tests.system.nodes.client import Repeated
-from tests.system.nodes.hosts import Hosts, under_the_workers
+from tests.system.nodes.hosts import AWAIT_HOST, Hosts, under_the_workers
 from tests.system.nodes.lab import CommandFailed, Kubectl, Lab, Object, execute, log, manifest, wait_for
 from tests.system.nodes.observation import Figures
 
@@ -125,6 +125,7 @@ class OperatorLog(Repeated):
 @contextmanager
 def running(lab: Lab) -> Iterator[Rook]:
     with under_the_workers(lab) as hosts:
+        lab.add_to_first_template(AWAIT_HOST)  # a revert may return to it
         rook = Rook(lab, hosts)
         rook.install()
         with OperatorLog(rook):

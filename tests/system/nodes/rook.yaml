@@ -12,7 +12,9 @@ spec:
   storage: {useAllNodes: true, devices: ${devices}}  # Rook takes a loop device only by name
   disruptionManagement: {managePodBudgets: true}
   healthCheck:
-    daemonHealth: {mon: {timeout: 2m}}  # Rook waits twice this long before it replaces a monitor whose Node is gone
+    daemonHealth:
+      mon: {interval: 20s, timeout: 80s}  # Rook waits twice this long before it replaces a monitor whose Node is gone
+      status: {interval: 30s}
     livenessProbe: &off {mon: {disabled: true}, mgr: {disabled: true}, osd: {disabled: true}}
     startupProbe: *off
 ---

@@ -19,7 +19,7 @@ SUBMIT = "capi-rollout submit --scope workers --watch"
 
 @pytest.fixture(scope="module")
 def rook(management: None) -> Iterator[Rook]:
-    nodes.create(NAME, upgradable.CURRENT)
+    nodes.create(NAME, upgradable.CURRENT, control_planes=1)  # no test here replaces it, and Ceph needs the cores
     with installation.running(Lab(NAME)) as running:
         yield running
     nodes.remove(NAME)
@@ -79,7 +79,6 @@ def test_nine_wiped_successors_in_a_row_get_their_osds_unattended(rook: Rook) ->
 
 
 def test_commit_whose_successor_gets_no_osd_is_reverted_with_the_printed_command(rook: Rook) -> None:
-    """It needs an earlier rollout, whose template waits for the host."""
     lab, old = rook.lab, rook.lab.machines("workers")
     good = lab.management.get(lab.workers)["spec"]["template"]
     lab.guard("{kind: rook, disks: wiped, grace: 30s}")
