@@ -98,6 +98,7 @@ def test_machine_replacement_is_not_complete_until_its_after_machine_hook_has_fi
     [
         (ready("w-1", 10), {}, True),
         (failed("w-1", 10), {}, False),
+        (replace(ready("w-1", 10), node=""), {}, False),  # the nodeRef is stored after the conditions
         (ready("w-1", 10, stale=True), {}, False),
         (ready("w-1", 10, updating="rebooting"), {}, False),
         (ready("w-1", 10), {"pending": ()}, False),
