@@ -130,6 +130,8 @@ class Lab:
         for command in (
             "rm rollout.yaml",
             f"capi-rollout init --cluster {self.name} --namespace {self.name} --image {STEP_IMAGE} --install-crd",
+            # `init` leaves a cluster with a single control-plane machine in watch mode, but its workers can be gated.
+            "sed -i '/enforce: false/d; s/^protect: false/protect: strict/' rollout.yaml",
             *(f"echo '{line}' >> rollout.yaml" for line in (f"storage: [{storage}]", *lines)),
             "capi-rollout connect --yes",
             "capi-rollout export",
