@@ -229,6 +229,7 @@ UPGRADE = {"cp": STRANDED["cp"], "records": [record("w", "w-1")]} | WORKERS_SOAK
 ROLLS = ("replacement", "MachineDeployment w is open and rolls")
 W1_FIRST = ("replacement", "the replacement of w-1 comes first")
 FAILED_TWICE = {"cp": DEGRADED, "w": DEGRADED, "records": [record("cp", "cp-1"), record("w", "w-1")], "canary": SOAK}
+UNLESS_W1 = "which may have the last copy of some data unless the storage of w-1 works"
 REPLACEMENTS = {
     "failed-successors": ("cp", FAILED_TWICE, ("repair-after", "cp-1 may hold the last copy")),
     "other-successor-is-up-to-date": ("cp", FAILED_TWICE | {"w": "degraded old old"}, ("replacement", "w-1 is open")),
@@ -251,7 +252,7 @@ REPLACEMENTS = {
     "counted-once": ("cp", ALLOWED | CP_SOAKS | TWO | {"permits": [permit("w-old", 2)]}, None),
     "third": ("cp", ALLOWED | CP_SOAKS | TWO | {"x": "new new", "records": [record("x")]}, W1_FIRST),
     "never-ready-successor": ("cp", UPGRADE | {"w": HOSTLESS, "records": [record("w", "w-1", was_ready=False)]}, None),
-    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"the storage of w-1 works: {OPEN} cp-1 ")),
+    "broken-successor": ("cp", UPGRADE | {"w": BROKEN}, ("cycle", f"starting with cp-1, {UNLESS_W1}: {OPEN} cp-1 ")),
     "rebooting-successor": ("cp", UPGRADE | {"w": "old+rebooting old old"}, ("replacement", "w-1 is open")),
     "up-to-date-successor": (
         "cp",
