@@ -52,6 +52,8 @@ class Rule:
     """Nobody has configured this wait and it is short, so it is notified only once it is overdue."""
     is_transient: bool = False
     """This hold says nothing about a later run, because it ends by itself or has a remedy of its own."""
+    awaits_controllers: bool = False
+    """This hold ends without an operator, as soon as the controllers have caught up."""
     headline: str = ""
     """The problem in one short sentence."""
     awaits: str = ""
@@ -240,14 +242,17 @@ REMARKS = {
 GATE = {
     "next": Rule("the machine that is permitted next"),
     "permit": Rule("a permit was granted or revoked"),
-    "order": Rule("workers wait until the control plane is up to date and settled, and their new MachineSet exists"),
+    "order": Rule(
+        "workers wait until the control plane is up to date and settled, and their new MachineSet exists",
+        awaits_controllers=True,
+    ),
     "quorum": Rule(
         "another control-plane machine is missing, unavailable or permitted, or etcd is not reported healthy"
     ),
     "budget": Rule(
         "the budget is used by an unavailable machine, a permit, or a pool that comes first", is_transient=True
     ),
-    "unknown": Rule("a Machine's status is stale, or the workload cluster is unreachable"),
+    "unknown": Rule("a Machine's status is stale, or the workload cluster is unreachable", awaits_controllers=True),
     "scope": Rule(
         "the pool is outside this run's scope and stays held", warns=True, headline="The rollout needs another run"
     ),

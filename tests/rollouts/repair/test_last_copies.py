@@ -12,7 +12,6 @@ from guards.simulator.records import Node
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, is_repair
 from tests.support.rollouts.harness import pages
-from tests.support.rollouts.kubelets import lease
 from tests.support.rollouts.lab import Lab
 from tests.support.simulator import extra_faults
 
@@ -28,7 +27,7 @@ def one_is_down_and_one_only_seems_empty() -> Outage:
     cluster = world.cluster
     cluster.advance(100)
     world.add_unbootable("b", 1)
-    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    cluster.renew_once("stray")
     world.git.commit("a")
     world.fail("a-1")
     return world
@@ -292,7 +291,7 @@ def test_it_stays_if_the_stray_node_turns_out_to_be_its_own_and_looks_as_if_it_w
     cluster.advance(100)
     world.git.commit("a", bad=("a", "no-node"))
     world.run(seconds=200)
-    cluster.leases["a-3"] = lease("a-3", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    cluster.renew_once("a-3")
     world.git.revert("a")
     world.fail("b-1")
     world.repair(seconds=200)

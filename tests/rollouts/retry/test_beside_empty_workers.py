@@ -9,7 +9,6 @@ from tests.rollouts.replicated.model.facts import Offered
 from tests.rollouts.retry.stalled import ONLY_A_HOOK, retries, reverted
 from tests.support.hooks.argo import AFTER
 from tests.support.messages import says
-from tests.support.rollouts.kubelets import lease
 
 pytestmark = pytest.mark.thorough
 
@@ -72,7 +71,7 @@ def test_failed_hook_ends_a_repair_run_at_once_if_no_worker_is_empty():
 def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_need_a_name():
     world = beside_empty_workers(connected=True)
     cluster = world.cluster
-    cluster.leases["stray"] = lease("stray", f"{cluster.now():%FT%T.%fZ}", f"{cluster.now():%FT%TZ}")
+    cluster.renew_once("stray")
     assert_ends_at_once(world, REPAIR)
 
 

@@ -48,6 +48,10 @@ class Connected(Cluster):
             raise Unreachable("https://workload:6443: connection refused")
         return [read_lease(each, self.now()) for each in self.leases.values()]
 
+    def renew_once(self, node: str) -> None:
+        """Renew the Lease of a Node whose kubelet then falls silent. No Machine has to own that Node."""
+        self.leases[node] = lease(node, f"{self.now():%FT%T.%fZ}", f"{self.now():%FT%TZ}")
+
     def stop_controller(self, seconds: float) -> None:
         """Keep the Machines at their last state, as they are while Cluster API's core controller is down."""
         for machine in self.machines():

@@ -64,8 +64,8 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     if any(machine.name in awaiting_hooks for machine in in_flight(poll)):
         return False  # the run waits for that machine first, and it may need its hooks to become available
     for turn in plan(poll):
-        if turn.waits or (turn.hold and turn.hold.rule not in ("order", "unknown")):
-            continue  # only these two holds pass by themselves
+        if turn.waits or (turn.hold and not traits(turn.hold.rule).awaits_controllers):
+            continue
         for removal in turn.removals:
             if removal.loss is Loss.NOTHING and is_in_step(poll, step, turn.pool, removal):
                 return True
