@@ -35,10 +35,15 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
         return [Violation("target", "no pool has that Machine or MachineSet")]
     usable = _usable(snapshot, gate)
     taken = _taken(snapshot, pool, [permit])
-    cost = _missing(snapshot, pool, [permit]) - _missing(snapshot, pool, [])
+    # Two permits can each take a surplus machine, and together one that the pool needs.
+    others = [each for each in usable if each != permit]
+    cost = max(_cost(snapshot, pool, permit, []), _cost(snapshot, pool, permit, others))
     # A retry is the one case in which an available machine goes out of turn, and beside its own open replacement.
     named = {each.successor for each in gate.records.replacements}.intersection(parameters.repair_machines)
-    is_retry = taken == 1 and any(name in named for name in _first_to_go(snapshot, pool, permit))
+    going = _may_take(snapshot, pool, permit)
+    is_retry = taken == 1 and not named.isdisjoint(going)
+    # A successor that goes before it has been available continues its replacement, and counts only as a going machine.
+    records = [each for each in gate.records.replacements if each.available_at or each.successor not in going]
 
     found = {}
     if pool.scope is Scope.CONTROL_PLANE:
@@ -50,7 +55,7 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
     if cost > 0 and pool.scope is Scope.WORKERS:
         found["order"] = _order(snapshot, usable, is_retry=is_retry)
     if taken > 0 and not is_retry:
-        found["replacement"] = _replacements(snapshot, parameters, pool, usable, gate.records.replacements)
+        found["replacement"] = _replacements(snapshot, parameters, pool, usable, records)
     return [Violation(invariant, text) for invariant, text in found.items() if text]
 
 
@@ -114,7 +119,7 @@ def _replacements(
         if own_is_guarded or each is pool or _is_guarded(parameters, pool_key(each.scope, each.name)):
             recorded = sum(_is_up(machine) and machine.name in announced for machine in snapshot.machines_in(each))
             # An earlier permit that takes a successor continues that successor's replacement, which is counted above.
-            opening = [p for p in usable if each is pool or successors.isdisjoint(_first_to_go(snapshot, each, p))]
+            opening = [p for p in usable if each is pool or successors.isdisjoint(_may_take(snapshot, each, p))]
             going = max(_taken(snapshot, each, opening), recorded)
             # Where nothing guards the data, a scale-down may take several machines in one write.
             count += min(going, 1) if each is pool and not own_is_guarded else going
@@ -156,7 +161,9 @@ def _usable(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     """Return the permits and the overrides of single machines under which a write may still be stored."""
     earliest = snapshot.server_time - LATE_WRITE
     revoked_since = earliest - LATE_REVOCATION
-    permits = [each for each in gate.permits if each.revoked_at is None or each.revoked_at > revoked_since]
+    # A write that drops a stored permit does not end it at once, so that permit still counts.
+    dropped = [each for each in (snapshot.gate or gate).permits if each not in gate.permits]
+    permits = [p for p in (*gate.permits, *dropped) if p.revoked_at is None or p.revoked_at > revoked_since]
     overrides = [each.as_permit for each in gate.overrides if each.expires_at is None or each.expires_at > earliest]
     # An override can outlive a revert. No controller lowers a current MachineSet, except in a scale-down.
     current = [s for p in snapshot.pools if p.name not in gate.held_pools for s in p.sets if not s.outdated]
@@ -176,6 +183,11 @@ def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
         if _names(permit, machine) and not is_spent:
             return True
     return False
+
+
+def _cost(snapshot: Snapshot, pool: Pool, permit: Permit, earlier: Sequence[Permit]) -> int:
+    """Count the pool's replicas that would lose their available machine if `permit` were used after the `earlier`."""
+    return _missing(snapshot, pool, [*earlier, permit]) - _missing(snapshot, pool, earlier)
 
 
 def _missing(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
@@ -205,12 +217,17 @@ def _left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     return count
 
 
-def _first_to_go(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
-    """Return the names of the machines of which the controller takes one first under this permit."""
+def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
+    """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
-        return [permit.name]
-    ranks = {machine.name: _rank(pool, machine) for machine in _members(snapshot, pool, permit.uid)}
-    return [name for name in ranks if ranks[name] == max(ranks.values())]
+        return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _names(permit, machine)]
+    members = _members(snapshot, pool, permit.uid)
+    found = []
+    for machine in members:
+        ahead = sum(_rank(pool, other) > _rank(pool, machine) for other in members)
+        if _is_up(machine) and ahead < len(members) - (permit.floor or 0):
+            found.append(machine.name)
+    return found
 
 
 def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:

@@ -98,6 +98,13 @@ def test_quorum_ignores_a_permit_that_can_remove_no_other_machine(other) -> None
     assert violated(CP_1, cp=OLD, permits=[other]) == set()
 
 
+@pytest.mark.parametrize(("revoked", "counts"), [(None, True), (73.9, True), (74, False)])
+def test_quorum_counts_a_usable_permit_that_the_same_write_drops(revoked, counts) -> None:
+    poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=revoked)])
+    found = violations(poll.snapshot, poll.parameters, replace(poll.snapshot.gate, permits=(CP_1,)), CP_1)
+    assert ("quorum" in {each.invariant for each in found}) == counts
+
+
 @pytest.mark.parametrize(("ahead", "expected"), [(0, {"quorum"}), (20, set())])
 def test_quorum_measures_a_revocation_on_the_clock_of_the_api_server(ahead, expected) -> None:
     poll = make_poll(cp=OLD, permits=[permit("cp-2", revoked=60), CP_1])
@@ -219,6 +226,12 @@ def test_budget_is_not_needed_for_a_control_plane_machine_that_is_down() -> None
 
 def test_budget_is_not_needed_for_a_surplus_machine() -> None:
     assert violated(WORKER, w="old old old new", x="new+broken new+broken new") == set()
+
+
+@pytest.mark.parametrize(("revoked", "expected"), [(None, {"budget"}), (74, set())])
+def test_budget_is_needed_if_another_permit_takes_the_surplus(revoked, expected) -> None:
+    other = permit("w-new", 0, revoked=revoked)
+    assert violated(WORKER, w="old old old new", x="new+broken new new", permits=[other]) == expected
 
 
 def test_budget_is_needed_if_the_surplus_machine_is_not_up() -> None:
@@ -354,7 +367,7 @@ def test_order_lets_a_worker_without_a_cost_go_earlier(workers) -> None:
     assert violated(WORKER, cp="old old+broken old", w=workers) == set()
 
 
-RETRY = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
+RETRY = {"w": "old+marked old old", "records": [record("w", "w-1", available_at=after(-60))], "repairMachines": "w-1"}
 """A run that retries w-1, the successor of an open replacement."""
 
 
@@ -482,6 +495,18 @@ def test_replacement_does_not_hold_the_retry_of_its_own_successor() -> None:
 
 def test_replacement_does_not_hold_a_retry_beside_another_one_because_it_opens_none() -> None:
     assert violated(WORKER, **RETRY | {"records": [record("w", "w-1"), record("w", "w-2")]}, canary=SOAK) == set()
+
+
+@pytest.mark.parametrize(("available_at", "expected"), [(None, set()), (after(-60), {"replacement"})])
+@pytest.mark.parametrize(("pool", "new"), [("cp", CP_1), ("w", WORKER)], ids=["cp", "w"])
+def test_replacement_counts_a_successor_that_has_not_been_available_once(pool, new, available_at, expected) -> None:
+    own = record(pool, f"{pool}-1", available_at=available_at)
+    assert violated(new, **{pool: "old+marked old old"}, records=[own], canary=SOAK) == expected
+
+
+def test_replacement_makes_no_exception_for_a_healthy_machine_that_goes_with_a_named_one_that_is_down() -> None:
+    workers = {"w": "old+marked+broken old old old old", "canary": SOAK}
+    assert violated(permit("w-old", 3), **RETRY | workers) == {"replacement"}
 
 
 def test_replacement_holds_a_retry_that_takes_a_second_machine() -> None:

@@ -25,6 +25,7 @@ PATCHES = {
     "grace": {
         "guards.core.gate.machines.accounting.REVOCATION_GRACE": timedelta(0),
         "guards.core.invariants.LATE_WRITE": timedelta(0),
+        "guards.core.invariants.LATE_REVOCATION": timedelta(0),
     },
     "freshness": {"guards.runner.permit_writer.FRESH": timedelta.max},
     "lease-check": {"guards.runner.permit_writer.PermitWriter._require_the_lease": lambda *_: None},
