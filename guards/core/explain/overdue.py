@@ -13,6 +13,7 @@ from guards.core.gate.machines.damage import down_with_data
 from guards.core.gate.machines.emptiness import never_served
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.plan import plan
+from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
@@ -55,11 +56,11 @@ def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
         elif wait.rule == "hook" and is_due(poll, record):
             yield from _skipping_hooks(poll, record)
     removals = (each for turn in plan(poll) for each in turn.removals if each.key == wait.before)
-    machine = next((machine for removal in removals for machine in removal.machines), None)
-    if machine and not unproven_successors(poll, [machine]):
+    going = next((removal.machines for removal in removals), ())
+    if going and not unproven_successors(poll, going):
         skipped = "".join(f", and {each.closing_discards}" for each in started[:2])
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}{skipped}"
-        yield commands.overriding(poll, machine, text)
+        yield commands.overriding(poll, going[0], text)
 
 
 def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
@@ -88,10 +89,15 @@ def only_closing(poll: Poll, record: Replacement) -> Remedy:
         text = f"if its hooks are not needed or you have done their work, {text}"
     down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))
     # `RunState.last_copies` is no reassurance: `explain` adds to it, but only a run stores it.
-    if unnamed := [m for m in down if m.name not in never_served(poll) and not may_come_up(poll, m)]:
+    if unnamed := [m for m in down if _may_have_served(poll, m)]:
         text += f", and can let a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
     return _discarding(poll, record, text, command)
+
+
+def _may_have_served(poll: Poll, machine: Machine) -> bool:
+    is_first_start = machine.never_available and may_come_up(poll, machine)
+    return machine.name not in never_served(poll) and not is_first_start
 
 
 def skipping_hooks(poll: Poll, record: Replacement, machine: str) -> Remedy:

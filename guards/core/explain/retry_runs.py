@@ -16,6 +16,7 @@ from guards.core.gate.conditions.records import pool_of, retried_records
 from guards.core.gate.machines.accounting import members
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import by_priority, living
+from guards.core.gate.machines.removals import removals
 from guards.core.gate.machines.versions import could_join_now, never_created, waits_for_control_plane
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll
@@ -49,6 +50,9 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
 
 def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
     commits, takes_down = _commit(poll, pool, successor)
+    if any(successor in each.machines and len(each.machines) > 1 for each in removals(poll, pool)):
+        count = len(living(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
+        commits.append(f"set replicas of {pool} to {count} until the retry has ended")
     blocked = waits_for_control_plane(poll.snapshot, pool)
     joins = could_join_now(poll.snapshot, pool)
     if blocked and not joins:

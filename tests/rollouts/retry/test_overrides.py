@@ -48,6 +48,66 @@ def test_scale_down_of_the_successor_and_a_healthy_machine(guard, monkeypatch):
     assert_only_postpones_the_scale_down(world)
 
 
+def scaled_down_with_a_budget_of_two(monkeypatch):
+    """The last successor has a bad disk. It is marked, as advised, and the correction also lowers the replicas."""
+    break_the_disk_of("a-6", monkeypatch)
+    world = Outage({"a": 3}, copies=2, strict=True, deletion_order="Oldest", replenish_after=50_000, budget=2)
+    world.git.commit("a")
+    world.run(seconds=1300)
+    world.mark("a-6")
+    correct(world, "a")
+    world.cluster.scale("a", 2)
+    world.cluster.advance(30)
+    return world
+
+
+def test_override_for_the_successor_that_would_take_a_healthy_machine_along(monkeypatch):
+    world = scaled_down_with_a_budget_of_two(monkeypatch)
+    printed = everything_printed(world, world.run("--acknowledge", seconds=4000))
+    assert ("--machine a-6" in printed, "gate open" in printed) == (True, False)
+
+
+def test_retry_postpones_a_scale_down_that_would_take_a_healthy_machine_along(monkeypatch):
+    world = scaled_down_with_a_budget_of_two(monkeypatch)
+    world.run("--acknowledge", seconds=300)
+    retry = next(each for each in world.explained() if "--machine a-6" in each.command)
+    assert "set replicas of MachineDeployment a to 3" in retry.remedy
+    world.cluster.scale("a", 3)
+    world.type(retry.command, seconds=600)
+    assert world.removed[3] == "a-6"
+
+
+def test_successor_that_never_becomes_ready_beside_another_pool():
+    world = Outage({"a": 1, "b": 1}, copies=2, budget=2)
+    world.git.commit("a", bad=("a", "never-ready"))
+    world.run(seconds=300)
+    correct(world, "b")
+    world.install(controlPlaneTimeout="45m", workersTimeout="60m", stuckAfter="30m")
+    printed = everything_printed(world, world.run("--acknowledge", seconds=4200))
+    assert any(each.urgent and "b-1" in each.text for each in world.history.notices)
+    assert "gate open" not in printed
+
+
+def test_scale_down_beside_a_successor_that_never_becomes_ready():
+    world = Outage({"a": 4}, copies=3, deletion_order="Oldest", replenish_after=50_000)
+    world.git.commit("a", bad=("a", "never-ready"))
+    world.run(seconds=1000)
+    correct(world, "a")
+    world.cluster.scale("a", 2)
+    printed = everything_printed(world, world.run("--acknowledge", seconds=300))
+    assert ("set replicas of MachineDeployment a to" in printed, "remove them together" in printed) == (True, False)
+
+
+def test_closing_warns_of_a_young_worker_that_has_served_and_is_down(monkeypatch):
+    break_the_disk_of("a-4", monkeypatch)
+    world = Outage({"a": 2}, copies=2, deletion_order="Oldest", **ONLY_A_HOOK)
+    world.git.commit("a")
+    world.run(seconds=1300)
+    world.fail("a-3", seconds=60)
+    (close,) = [each for each in world.explained() if "gate skip" in each.command and "--hooks-of" not in each.command]
+    assert says(close.remedy, "a-3", "last copy")
+
+
 def test_page_that_is_sent_while_a_flapping_check_passes(unmodelled_check):
     world = Outage({"a": 2}, copies=2, deletion_order="Oldest", unchecked=True)
     cluster = world.cluster
