@@ -11,9 +11,21 @@ import pytest
 from guards.core.invariants import violations
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.shared.check_specs import encode
+from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
 from tests.support.gate.builders import check
-from tests.support.gate.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, record, sets
+from tests.support.gate.polls import (
+    OLD,
+    SOAK,
+    cases,
+    machine_set,
+    make_poll,
+    override,
+    permit,
+    record,
+    sets,
+    with_machine,
+)
 
 CP_1, WORKER, OTHER_POOL = permit("cp-1"), permit("w-old", 2), permit("x-old", 2)
 NOT_UP = ["rebooting", "broken", "off", "degraded", "unmet", "hostless", "stale", "deleting", "leaving", "updating"]
@@ -209,6 +221,14 @@ def test_budget_counts_an_override_for_one_machine_as_a_permit() -> None:
     assert violated(WORKER, w=OLD, x=OLD, overrides=[replace(opened, generation=0)]) == set()
 
 
+@pytest.mark.parametrize(("held", "expected"), [("", set()), ("w", set()), ("x", {"budget"})])
+def test_budget_counts_an_override_for_a_current_machine_set_only_if_its_scale_down_is_held(held, expected) -> None:
+    opened = override(MACHINE_SET, "x-new", uid="uid-x-new", generation=1, floor=2)
+    poll = make_poll(w=OLD, x="new new new", permits=[WORKER], overrides=[opened])
+    gate = replace(poll.snapshot.gate, held_pools=HeldPools.parse(held))
+    assert {each.invariant for each in violations(poll.snapshot, poll.parameters, gate, WORKER)} == expected
+
+
 @pytest.mark.parametrize(("scope", "expected"), [("scope", set()), ("cluster", {"budget"})])
 @pytest.mark.parametrize("workers", [{"w": "new new new+broken"}, {"w": OLD, "permits": [WORKER]}], ids=str)
 def test_budget_is_shared_between_the_scopes_only_with_the_cluster_scope(workers, scope, expected) -> None:
@@ -253,6 +273,13 @@ def test_budget_assumes_that_a_machine_that_is_up_goes_unless_the_one_that_is_do
 
 def test_budget_is_not_needed_for_a_machine_that_is_down_and_marked_for_deletion() -> None:
     assert violated(WORKER, w="old old+unmet+marked old", x="new+broken new new") == set()
+
+
+@pytest.mark.parametrize(("state", "expected"), [("unmet+marked", set()), ("broken", {"budget"})])
+def test_budget_assumes_that_only_a_marked_machine_goes_before_one_that_is_up_but_unhealthy(state, expected) -> None:
+    poll = with_machine(make_poll(w=f"old old+{state} old", permits=[WORKER]), "w-1", failing=True)
+    found = violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
+    assert {each.invariant for each in found} == expected
 
 
 def test_budget_is_needed_if_two_machines_are_marked_and_one_is_up() -> None:
@@ -432,6 +459,12 @@ def test_replacement_does_not_hold_the_next_machine_without_a_guard(settings) ->
     assert violated(WORKER, **OPEN_IN_X, **settings) == set()
 
 
+@pytest.mark.parametrize(("exempt", "expected"), [("", {"replacement"}), ("control-plane", set())])
+def test_replacement_does_not_take_an_exempt_pool_for_guarded_by_hooks_that_never_run(exempt, expected) -> None:
+    hooks = GUARDS["an afterMachine hook"]("control-plane")
+    assert violated(WORKER, w=OLD, records=[record("cp", "cp-1")], exempt=exempt, **hooks) == expected
+
+
 def test_replacement_holds_the_next_machine_of_its_own_pool() -> None:
     assert violated(permit("w-old", 1), w="new old old", records=[record("w", "w-1")], canary=SOAK) == {"replacement"}
     assert violated(CP_1, cp="old old new", records=[record("cp", "cp-3")], canary=SOAK) == {"replacement"}
@@ -453,6 +486,11 @@ def test_replacement_count_may_reach_the_budget_but_not_exceed_it(budget, expect
 def test_replacement_that_the_permit_itself_opens_counts_once() -> None:
     assert violated(WORKER, w=OLD, records=[replace(record("w", **UNUSED), name="w-1")], canary=SOAK) == set()
     assert violated(CP_1, cp=OLD, records=[replace(record("cp", **UNUSED), name="cp-1")], canary=SOAK) == set()
+
+
+def test_replacement_is_counted_after_the_record_of_an_unused_permit() -> None:
+    records = [replace(record("w", **UNUSED), name="w-1"), record("x", "x-1")]
+    assert violated(WORKER, **OPEN_IN_X | {"records": records}, canary=SOAK) == {"replacement"}
 
 
 @pytest.mark.parametrize(("revoked", "expected"), [(None, {"replacement"}), (73.9, {"replacement"}), (74.1, set())])
@@ -488,9 +526,18 @@ def test_replacement_does_not_hold_a_machine_that_is_down() -> None:
     assert violated(CP_1, cp="old+broken old old", **OPEN_IN_X, canary=SOAK) == set()
 
 
+def test_replacement_does_not_hold_a_machine_that_is_down_although_too_many_are_open() -> None:
+    records = [record("x", "x-1"), record("cp", "cp-1")]
+    assert violated(WORKER, w="old+broken old old", x="new new new", records=records, canary=SOAK) == set()
+
+
 def test_replacement_does_not_hold_the_retry_of_its_own_successor() -> None:
     assert violated(WORKER, **RETRY, canary=SOAK) == set()
     assert violated(CP_1, cp=OLD, records=[record("cp", "cp-1")], repairMachines="cp-1", canary=SOAK) == set()
+
+
+def test_replacement_does_not_hold_the_retry_of_the_last_machine_of_a_machine_set() -> None:
+    assert violated(permit("w-old", 0), **RETRY | {"w": "old new new"}, canary=SOAK) == set()
 
 
 def test_replacement_does_not_hold_a_retry_beside_another_one_because_it_opens_none() -> None:
@@ -558,6 +605,10 @@ def test_replacement_of_a_missing_worker_does_not_hold_a_control_plane_that_chan
 )  # fmt: skip
 def test_replacement_holds_the_control_plane_unless_a_worker_waits_for_its_version(change) -> None:
     assert violated(CP_1, **UPGRADE | change) == {"replacement"}
+
+
+def test_replacement_holds_the_control_plane_beside_a_worker_that_waits_for_its_version() -> None:
+    assert violated(CP_1, **UPGRADE | {"records": [record("w"), record("cp", "cp-3")]}) == {"replacement"}
 
 
 def test_budget_assumes_that_an_in_place_update_passes_over_a_worker_without_a_node() -> None:

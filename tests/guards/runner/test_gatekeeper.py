@@ -16,10 +16,12 @@ from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
+from guards.kube.permits import MESSAGE_LIMIT
 from guards.runner.gatekeeper import Gatekeeper, why_not_live
 from guards.runner.session import LeaseSession
 from guards.shared.naming import GATES_DELETE
 from guards.shared.preconditions import Probe
+from guards.shared.remedies import safe
 from tests.guards.runner.api_server import NAME, ApiServer
 from tests.support.core.builders import NOON, WORKERS, after
 from tests.support.gate.polls import OLD, cases, permit, sets
@@ -31,6 +33,8 @@ RELIST = replace(WAIT, relist=True, poll_within=timedelta(0))
 CP1, W2 = permit("cp-1"), permit("w-old", 2)
 HOLD = {"marks": {"capi-rollout/hold": "maintenance"}}
 HELD_SINCE = {"held_since": NOON}
+UNSAVED = {"last_copies": frozenset({"w-9"})}
+"""A run's memory of a possible last copy, which the Lease does not have yet."""
 DEPARTING = {"w": "old+deleting old old", "w_pool": sets(2, 1, generation=2)}
 
 
@@ -146,6 +150,25 @@ def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admissio
     assert step.events == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
+@pytest.mark.parametrize(("run", "left"), [("argo/run", []), ("argo/other", [CP1])])
+def test_run_that_has_lost_the_lease_revokes_only_its_own_permit(run, left):
+    step = Step(cp=OLD, permits=[CP1])
+    step.edit_gate(run=run)
+    step.put("Lease", NAME, spec={"holderIdentity": "other"})
+    step.after_poll(whole=False, cluster=HOLD)
+    assert step.unrevoked == left
+
+
+def test_long_cause_in_the_status_message_is_shortened_so_that_its_remedy_remains():
+    step = Step(cp=OLD)
+    step.after_poll(cluster=HOLD)
+    advice = step.gate.message.partition("; next: ")[2]
+    step.after_poll(cluster={"marks": {"capi-rollout/hold": "maintenance " * 100}})
+    assert advice
+    assert step.gate.message.endswith(advice)
+    assert len(step.gate.message.encode()) <= MESSAGE_LIMIT
+
+
 def test_after_a_permit_is_revoked_no_new_one_is_granted_until_all_objects_are_listed_again():
     step = Step(cp=OLD, w=OLD, permits=[W2])
     assert (step.after_poll(), step.unrevoked) == (RELIST, [])
@@ -167,6 +190,14 @@ def test_no_permit_is_granted_if_the_policy_is_missing_the_run_is_stopped_or_the
     obstacle(step)
     assert_withheld(step.after_poll(), text)
     assert (step.unrevoked, step.events) == ([], [])
+
+
+def test_permit_without_an_expiry_needs_the_lease_too():
+    step = Step(cp=OLD, permits=[permit("cp-3", revoked=600)])
+    step.clock_error = None
+    step.put("Lease", NAME)
+    assert "another process of this run" in step.after_poll().findings[-1].text
+    assert step.unrevoked == []
 
 
 def test_step_writes_no_permit_when_the_rollout_permit_object_does_not_exist():
@@ -326,6 +357,21 @@ def test_unfinished_machine_replacements_are_saved_in_the_rollout_permit_when_a_
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
+def test_finishing_a_step_changes_and_logs_no_record_before_the_lease_has_the_last_copies():
+    step = Step(w=OLD, permits=[W2], memory=UNSAVED)
+    step.finish(**DEPARTING)
+    assert step.gate.message == "last result: Result X."
+    assert step.gate.records.replacements == ()
+    assert step.events == []
+
+
+def test_long_cause_of_a_failed_step_is_shortened_so_that_its_command_remains():
+    step = Step()
+    cause = Finding("gate", "a long cause " * 100, remedies=(safe("check it", "capi-rollout doctor"),))
+    step.keeper.finish(step.poll(), Verdict.failed(Exit.REFUSED, [cause]))
+    assert step.gate.message.endswith("; next: check it: capi-rollout doctor [gate]")
+
+
 def test_a_failed_revocation_is_reported_and_not_logged_as_done():
     step = Step(cp=OLD, permits=[CP1])
     step.errors[WRITE] = [Forbidden("no permission")]
@@ -391,3 +437,5 @@ def test_permit_that_violates_an_invariant_is_not_written_and_fails_the_run_as_a
     assert [each.rule for each in verdict.causes] == ["invariant"]
     assert "Machine cp-1" in verdict.sentence
     assert "quorum: cp-2 is not available" in verdict.sentence
+    (remedy,) = verdict.causes[0].remedies
+    assert remedy.command.startswith("capi-rollout explain -o json")

@@ -11,8 +11,9 @@ from guards.core.gate.machines.attribution import unpermitted
 from guards.core.history import PermitChanged
 from guards.core.verdict import Verdict
 from guards.kube.errors import Unreachable
-from tests.guards.runner.api_server import NAME
-from tests.guards.runner.test_gatekeeper import CP1, W2, WRITE, Step
+from guards.runner.renewal import Renewal
+from tests.guards.runner.api_server import NAME, ApiServer
+from tests.guards.runner.test_gatekeeper import CP1, UNSAVED, W2, WRITE, Step
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, make_poll, override, permit
 
@@ -66,6 +67,13 @@ def test_revocation_counts_from_the_write_and_not_from_the_poll(step: Step) -> N
     assert [each.revoked_at for each in step.gate.permits] == [after(60)]
 
 
+@pytest.mark.parametrize("ahead", [-20, 20])
+def test_revocation_is_dated_on_the_api_servers_clock(step: Step, ahead: int) -> None:
+    step.ahead = timedelta(seconds=ahead)
+    poll_at(step, 30, cp="old old old+rebooting")
+    assert [each.revoked_at for each in step.gate.permits] == [after(30 + ahead)]
+
+
 def test_permit_that_expires_between_the_poll_and_the_write_is_not_renewed(step: Step) -> None:
     step.seconds = 80
     poll = step.poll()
@@ -89,6 +97,16 @@ def test_expiry_is_brought_forward_when_the_api_servers_clock_is_set_back(step: 
 def test_poll_with_cached_machine_sets_renews_nothing(step: Step) -> None:
     assert (poll_at(step, 60, relist=False).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
     assert {kind.name for kind in step.keeper.renewal.to_relist()} == {"MachineSet", "MachineDeployment"}
+
+
+def test_nothing_is_listed_again_before_a_renewal_is_due(step: Step) -> None:
+    step.seconds = 54
+    assert step.keeper.renewal.to_relist() == frozenset()
+
+
+@pytest.mark.parametrize("state", ["old old old+rebooting", "old+leaving old old"], ids=["revoked", "spent"])
+def test_permit_that_cannot_be_used_asks_for_no_earlier_poll(step: Step, state: str) -> None:
+    assert poll_at(step, 10, cp=state).poll_within == RARELY.poll_within
 
 
 OBSTACLES = {
@@ -115,6 +133,13 @@ def test_renewal_does_not_wait_for_the_back_off_after_failed_requests(step: Step
     assert expiries(step) == [after(146)]
 
 
+def test_renewal_after_a_failed_request_asks_for_no_new_lists(step: Step) -> None:
+    step.errors["probe"] = [Unreachable("down")]
+    poll_at(step, 1, whole=True)
+    assert not poll_at(step, 60).relist
+    assert expiries(step) == [after(145)]
+
+
 def test_expired_permit_is_revoked_and_then_needs_a_whole_new_grant(step: Step) -> None:
     assert (poll_at(step, 85, whole=True).relist, step.unrevoked) == (True, [])
     assert (poll_at(step, 86).relist, step.unrevoked) == (True, [])
@@ -123,7 +148,7 @@ def test_expired_permit_is_revoked_and_then_needs_a_whole_new_grant(step: Step) 
     assert [each.granted for each in step.events if isinstance(each, PermitChanged)] == [True, False, True]
 
 
-@pytest.mark.parametrize(("left", "permits"), [(40, 1), (0.5, 0)])
+@pytest.mark.parametrize(("left", "permits"), [(40, 1), (0.5, 0), (0.75, 0)])
 def test_permit_expires_no_later_than_its_window_allows(left: float, permits: int) -> None:
     step = Step(
         cp=OLD, windows="11:00 6h", memory={"replacement_times": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}}
@@ -173,6 +198,47 @@ def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_st
     assert step.unrevoked == [W2]
 
 
+@pytest.mark.parametrize(
+    ("stored", "left", "is_tied"), [("w-new", 51, True), ("w-new", 50, False), ("w-other", 51, False)]
+)
+def test_grant_needs_a_tie_to_the_same_machine_set_for_more_than_50_s(stored: str, left: int, is_tied: bool) -> None:
+    api = ApiServer(w=OLD)
+    api.edit_gate(current_sets={"w": stored}, current_sets_expire_at=after(left))
+    assert Renewal(api).is_tied(api.poll(), {"w": "w-new"}) is is_tied
+
+
+@pytest.mark.parametrize(("stored", "until"), [(30, 50), (70, 70), (180, 85)])
+def test_tie_is_not_cut_below_one_lifetime_for_a_permit_that_expires_early(stored: int, until: int) -> None:
+    api = ApiServer(w=OLD)
+    api.edit_gate(current_sets={"w": "w-new"}, current_sets_expire_at=after(stored))
+    permits = [replace(W2, expires_at=after(10))]
+    assert Renewal(api, is_enforced=True).tied_until(api.poll(), permits, awaiting_grant=False) == after(until)
+
+
+def test_tie_expires_also_if_it_is_written_before_the_lease_has_the_last_copies() -> None:
+    step = Step(w=OLD, memory=UNSAVED)
+    poll_at(step, 0, whole=True)
+    assert step.gate.current_sets_expire_at == after(180)
+
+
+def test_revocation_of_an_expired_permit_keeps_the_tie_for_the_next_grant() -> None:
+    step = Step(w=OLD)
+    poll_at(step, 0, whole=True)
+    poll_at(step, 0, whole=True)
+    poll_at(step, 85)
+    assert step.unrevoked == []
+    assert step.gate.current_sets_expire_at == after(85 + 180)
+
+
+def test_renewal_keeps_the_tie_for_the_pending_grant_of_another_pool() -> None:
+    step = Step(w=OLD, x="new new new", maxConcurrentUnavailable=2)
+    poll_at(step, 0, whole=True)
+    poll_at(step, 0, whole=True)
+    assert poll_at(step, 60, x=OLD).relist
+    assert expiries(step) == [after(145)]
+    assert step.gate.current_sets_expire_at == after(60 + 180)
+
+
 CLOCKS = {
     "none": (None, "earlier release"),
     "slow": (timedelta(seconds=-6), "clock is wrong"),
@@ -188,6 +254,8 @@ def test_without_a_working_clock_the_run_says_so_and_writes_no_expiry(error: tim
     (finding,) = poll_at(step, 0, whole=True).findings
     assert (finding.text.startswith("permits do not expire: "), why in finding.text) == (True, True)
     assert (expiries(step), step.gate.current_sets_expire_at) == ([None], None)
+    poll_at(step, 60, whole=True)
+    assert expiries(step) == [None]
 
 
 def test_no_permit_is_granted_while_a_policy_without_a_clock_keeps_an_expired_override_open() -> None:
