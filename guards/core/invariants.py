@@ -43,7 +43,8 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
     going = _may_take(snapshot, pool, permit)
     is_retry = taken == 1 and not named.isdisjoint(going)
     # A successor that goes before it has been available continues its replacement, and counts only as a going machine.
-    records = [each for each in gate.records.replacements if each.available_at or each.successor not in going]
+    continued = [each for each in gate.records.replacements if each.successor in going and not each.available_at]
+    records = [each for each in gate.records.replacements if each not in continued[:taken]]
 
     found = {}
     if pool.scope is Scope.CONTROL_PLANE:
@@ -105,9 +106,8 @@ def _replacements(
     for record in records:
         if record.departed_at is None:
             continue  # its machine is counted below
-        lacks_a_worker = (
-            record.scope is Scope.WORKERS and record.gone_at and not (record.successor and record.was_ready)
-        )
+        is_filled = record.scale_down or (record.successor and record.was_ready)
+        lacks_a_worker = record.scope is Scope.WORKERS and record.gone_at and not is_filled
         if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _is_upgrading(snapshot, pool):
             continue  # Cluster API creates that worker only after the control plane's upgrade
         if own_is_guarded or _is_guarded(parameters, record.pool):
@@ -221,7 +221,7 @@ def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
         return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _names(permit, machine)]
-    members = _members(snapshot, pool, permit.uid)
+    members = [m for each in pool.sets if _names(permit, each) for m in _members(snapshot, pool, each.uid)]
     found = []
     for machine in members:
         ahead = sum(_rank(pool, other) > _rank(pool, machine) for other in members)

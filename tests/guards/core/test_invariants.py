@@ -556,6 +556,23 @@ def test_replacement_makes_no_exception_for_a_healthy_machine_that_goes_with_a_n
     assert violated(permit("w-old", 3), **RETRY | workers) == {"replacement"}
 
 
+def test_replacement_lets_one_machine_continue_only_one_record() -> None:
+    both = [record("w", "w-1"), replace(record("w", "w-2"), name="w-9")]
+    assert violated(WORKER, w=OLD, records=both, canary=SOAK) == {"replacement"}
+
+
+def test_replacement_of_a_scale_down_holds_a_control_plane_that_changes_its_version() -> None:
+    scaled_down = {"w": "new new new", "records": [record("w", scale_down=True, available_at=after(-60))]}
+    assert violated(CP_1, **UPGRADE | scaled_down) == {"replacement"}
+
+
+@pytest.mark.parametrize("uid", ["", "uid-x-old"])
+def test_replacement_counts_an_override_for_the_successor_of_another_pool_once(uid) -> None:
+    opened = override(MACHINE_SET, "x-old", uid=uid, generation=1, floor=2)
+    other = {"x": "old+marked old old", "records": [record("x", "x-1")], "overrides": [opened]}
+    assert violated(WORKER, w=OLD, **other, canary=SOAK, maxConcurrentUnavailable=2) == set()
+
+
 def test_replacement_holds_a_retry_that_takes_a_second_machine() -> None:
     surplus = {"w": "old+marked old old old old"}
     assert violated(permit("w-old", 3), **RETRY | surplus, canary=SOAK) == {"replacement"}
