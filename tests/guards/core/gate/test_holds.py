@@ -270,7 +270,7 @@ REPLACEMENTS = {
     "open-pool-and-broken-member": ("cp", OPENED | CP_SOAKS | {"cp": BROKEN}, None),
     "open-pool-and-broken-worker": ("x", OPENED | WORKERS_SOAK | {"x": BROKEN}, ROLLS),
     "exempt-pool": ("w", {"cp": OLD, "cp_pool": {"exempt": True}, "w": BROKEN} | WORKERS_SOAK, None),
-    "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"checks and hooks: {OPEN} w-1 ")),
+    "scale-down": ("w", {"w": "old old old old", "canary": SOAK}, ("scale-down", f"can lose their data: {OPEN} w-1 ")),
     "surge": (
         "w",
         {"w": "old old old new", "canary": SOAK},
