@@ -185,6 +185,11 @@ def needs_a_run(now: Situation) -> Iterator[Insight]:
 
 def _start(now: Situation) -> tuple[Remedy, ...]:
     text = "acknowledge the failure and start a run" if unacknowledged(now) else "start a run"
+    for record in replacements_of(now):
+        successor = successor_of(now.poll, record)
+        if successor and successor.outdated and record.pending:  # a commit does not help a hook that has failed on it
+            text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
+            break
     return (rerun(submit_command(now, next_scope(now.poll)), text),)
 
 

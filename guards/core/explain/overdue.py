@@ -85,6 +85,8 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
 def only_closing(poll: Poll, record: Replacement) -> Remedy:
     """Return how to close a record. It may be the only evidence that a machine which is down has missed a wipe."""
     text, command = commands.how_to_close(record), commands.close(poll, record)
+    if (successor := successor_of(poll, record)) and successor.outdated:
+        text += f", and rules out a retry of {successor.name}"
     if record.pending:  # it discards more than `skipping_hooks`, so it must not ask for less
         text = f"if its hooks are not needed or you have done their work, {text}"
     down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))

@@ -9,8 +9,9 @@ from guards.simulator import faults
 from tests.rollouts.repair.outage import REPAIR_AFTER, Outage
 from tests.rollouts.replicated.advice import commands_in, remedies_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, correct, retries, reverted, stalled
+from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled
 from tests.support.hooks.argo import AFTER, BEFORE
+from tests.support.messages import says
 from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 
 pytestmark = pytest.mark.thorough
@@ -186,3 +187,10 @@ def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor
     world.git.commit("a", bad=("a", "no-node"))
     world.run(seconds=240)
     assert [each.text for each in world.remedies() if "a-4" in each.text] == []
+
+
+def test_after_a_revert_the_other_remedies_say_what_they_mean_for_the_successor():
+    run, *others = (each.text for each in reverted(**ONLY_A_HOOK).remedies())
+    assert says(run, "start a run", "keeps a-3")
+    (close,) = [text for text in others if "close the replacement" in text]
+    assert "rules out a retry of a-3" in close

@@ -72,7 +72,7 @@ def wrong_names(poll: Poll) -> Iterator[Finding]:
     wrong = [name for name in poll.parameters.repair_machines if name not in retried]
     if wrong and not poll.parameters.repair:
         text = f"{few(wrong)} cannot be retried: only the outdated successor of an open replacement can"
-        check = inspection("check the name, and that the commit has been applied", commands.cli(poll, "status"))
+        check = inspection("check the name, and that a commit has outdated the machine", commands.cli(poll, "status"))
         yield Finding("retry", text, remedies=(check, commands.see_explain(poll)))
 
 
