@@ -1,7 +1,9 @@
-"""Tests of the first reason (hold) for which a permit is withheld.
+"""Tests of the reasons (holds) for which a permit is withheld.
 
-Each case expects a rule id and part of its message, or no hold.
+Each case of a table expects the rule id and part of the message of the first hold, or no hold.
 """
+
+from dataclasses import replace
 
 import pytest
 
@@ -10,8 +12,21 @@ from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.removals import removals
 from guards.core.model import Ready
 from guards.core.run_state import Pin
+from guards.shared.strict import HeldPools
 from tests.support.core.builders import WORKERS
-from tests.support.gate.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, pool_of, record, sets
+from tests.support.gate.polls import (
+    OLD,
+    SOAK,
+    cases,
+    machine_set,
+    make_poll,
+    override,
+    permit,
+    pool_of,
+    record,
+    sets,
+    with_gate,
+)
 
 SUBMIT = "capi-rollout submit --cluster homelab --cluster-namespace default"
 OPEN = "capi-rollout gate open --cluster homelab --cluster-namespace default --machine"
@@ -20,8 +35,8 @@ BROKEN, DEGRADED, HOSTLESS = "old+broken old old", "old+degraded old old", "old+
 SURPLUS = "old new new new"
 
 
-def check(name, state, expected):
-    """Assert the first reason for which the pool's next machine removal is denied a permit.
+def reasons(name, state):
+    """Yield the reasons for which the pool's next machine removal is denied a permit.
 
     The `allowed` key of `state` names the pools whose next removal was already allowed in the same poll.
     """
@@ -30,7 +45,12 @@ def check(name, state, expected):
     poll = make_poll(**state)
     pool, *others = (pool_of(poll, each) for each in (name, *earlier))
     allowed = tuple((each, removals(poll, each)[0]) for each in others)
-    hold = next(holds(Request(poll, pool, removals(poll, pool)[0], (), allowed)), None)
+    return holds(Request(poll, pool, removals(poll, pool)[0], (), allowed))
+
+
+def check(name, state, expected):
+    """Assert the first of the `reasons`."""
+    hold = next(reasons(name, state), None)
     if expected is None:
         assert hold is None
     else:
@@ -48,7 +68,10 @@ ALWAYS = {
     "ungated": ({"w_pool": {"ungated": "no label"}}, ("gate", "no label")),
     "open": ({"overrides": [override("MachineDeployment", "w")]}, ("override", "is open and")),
     "exempt": ({"w_pool": {"exempt": True}}, ("override", "is exempt and")),
-    "strategy": ({"w_pool": {"wrong_strategy": "maxSurge is 1"}}, ("strategy", "maxSurge is 1")),
+    "strategy": (
+        {"w_pool": {"wrong_strategy": "maxSurge is 1"}},
+        ("strategy", "maxSurge is 1; next: correct the strategy of MachineDeployment w in git"),
+    ),
     "overridden": ({"overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ("override", "operator")),
     "scope": ({"scope": "control-plane"}, ("scope", f"{SUBMIT} --scope workers")),
     "restored": ({"memory": {"restored": "Machines"}}, ("new-run", f"restored; next: start a run: {SUBMIT}")),
@@ -147,6 +170,10 @@ ORDER = {
     ),
     "one-broken-at-a-time": ({"w": BROKEN, "x": BROKEN, "allowed": "x"}, ("order", "x-1 is unavailable and goes")),
     "no-data-beside": ({"w": BROKEN, "x": HOSTLESS, "allowed": "x"}, None),
+    "data-behind-no-data": (
+        {"cp": BROKEN, "x": HOSTLESS, "allowed": "x cp"},
+        ("order", "cp-1 is unavailable and goes"),
+    ),
     "no-window": ({"windows": "12:00 1m"}, ("no-window", "longest maintenance window")),
     "broken-needs-no-window": ({"w": BROKEN, "windows": "12:00 1m"}, None),
 }
@@ -155,6 +182,28 @@ ORDER = {
 @pytest.mark.parametrize(("state", "expected"), **cases(ORDER))
 def test_healthy_worker_gets_no_permit_before_its_turn_in_the_rollout_order(state, expected):
     check("w", state, expected)
+
+
+@pytest.mark.parametrize(
+    ("state", "ahead"),
+    [({"x": DEGRADED}, "x-1 is unavailable and goes first"), ({"w": DEGRADED, "x": OLD}, "x-1 goes first")],
+)
+def test_worker_behind_an_allowed_removal_is_also_held_by_an_outdated_control_plane(state, ahead):
+    found = reasons("w", state | {"cp": OLD, "allowed": "x"})
+    assert [each.text for each in found if each.rule == "order"] == [ahead, FIRST[1]]
+
+
+REPAIR_RUN = {
+    "alone": ({}, None),
+    "ignores-the-order-and-the-budget": ({"cp": OLD, "x": "hostless new new"}, None),
+    "one-at-a-time": ({"x": HOSTLESS, "w": HOSTLESS, "allowed": "x"}, ("order", "x-1 goes first")),
+    "needs-a-successor": ({"w_pool": {"version": "v1.36.0"}}, ("version-skew", "v1.36.0")),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(REPAIR_RUN))
+def test_repair_run_replaces_the_order_and_the_budget_but_keeps_the_other_holds(state, expected):
+    check("w", {"w": BROKEN, "repair": True} | state, expected)
 
 
 def pinned(template, uid="uid-w"):
@@ -185,6 +234,11 @@ BUDGET = {
     "rebooting": ("w", {"w": "old+rebooting old old"}, ("budget", "waiting for w-1")),
     "still-deleting": ("w", {"w": "old+deleting old old new"}, ("budget", "waiting for w-1")),
     "own-unavailability": ("w", {"w": DEGRADED}, None),
+    "own-unavailability-is-not-named": (
+        "w",
+        {"w": DEGRADED, "x": "rebooting new new"},
+        ("budget", "waiting for MachineDeployment x (budget 1)"),
+    ),
     "degraded-beside-starting": ("w", {"w": "old+degraded old just-ready"}, ("budget", "waiting for w-3")),
     "update-beside-surplus": ("w", {"w": "old old new updating"}, ("budget", "in-place update of w-4")),
     "earlier-permit": ("w", {"permits": [permit("w-old", 1, revoked=1)]}, EARLIER),
@@ -193,11 +247,12 @@ BUDGET = {
     "other-pool": ("w", {"x": "rebooting new new"}, ("budget", "waiting for MachineDeployment x (budget 1)")),
     "other-pool-of-two": ("w", {"x": "rebooting new new"} | TWO, None),
     "healthy-orphan": ("w", {"x": "new new new orphaned"}, None),
+    "one-orphan-of-two": ("w", {"x": "new new new orphaned+off"} | TWO, None),
     "orphans": ("w", {"x": "new new new orphaned+deleting orphaned+off"} | TWO, ("budget", "for x-4, x-5 (budget 2)")),
     "other-scope": ("cp", {"w": "rebooting new new orphaned+off"}, None),
     "shared": ("cp", {"w": "rebooting new new"} | SHARED, ("budget", "waiting for MachineDeployment w (")),
     "degraded-member": ("cp", {"cp": DEGRADED} | SHARED, None),
-    "cycle": ("cp", STRANDED, ("cycle", f"{SUBMIT} --budget-scope scope; or as a last resort, permit")),
+    "cycle": ("cp", STRANDED, ("cycle", f"for each scope: {SUBMIT} --budget-scope scope; or as a last resort, permit")),
     "cycle-names-the-pool": ("cp", STRANDED, ("cycle", "MachineDeployment w lacks a machine")),
     "repair-in-this-run": ("cp", {"w": BROKEN} | SHARED, ("budget", "MachineDeployment w")),
     "two-repairs-in-a-budget-of-two": (
@@ -218,6 +273,26 @@ BUDGET = {
 @pytest.mark.parametrize(("pool", "state", "expected"), **cases(BUDGET))
 def test_removal_is_held_when_unavailability_budget_is_used_up(pool, state, expected):
     check(pool, state, expected)
+
+
+def test_budget_of_the_control_plane_is_capped_at_the_members_that_etcd_can_lose():
+    found = reasons("cp", {"cp": "old rebooting rebooting"} | TWO)
+    assert [each.text for each in found if each.rule == "budget"] == ["waiting for TalosControlPlane cp (budget 1)"]
+
+
+ANNOTATE = "kubectl -n default annotate machine {} cluster.x-k8s.io/delete-machine"
+MARK, UNMARK = ANNOTATE.format("w-4") + "=true", ANNOTATE.format("w-1") + "-"
+
+
+@pytest.mark.parametrize(("first", "commands"), [("new", (MARK,)), ("marked", (MARK, UNMARK))])
+def test_scale_down_that_would_keep_a_worker_that_is_down_is_held_until_that_worker_is_marked(first, commands):
+    poll = make_poll(w=f"{first} new new off")
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    pool = pool_of(poll, "w")
+    (removal,) = removals(poll, pool)
+    hold = next(holds(Request(poll, pool, removal)))
+    assert (hold.rule, hold.text) == ("delete-machine", "it would go instead of w-4, which is down")
+    assert [each.commands for each in hold.remedies] == [commands]
 
 
 VACANT = {"w": "new new", "records": [record("w")]}
