@@ -2,6 +2,7 @@
 client that uses it.
 """
 
+import inspect
 from asyncio import sslproto
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -50,6 +51,8 @@ class Lab:
 @pytest.fixture(autouse=True)
 def _oldest_python(monkeypatch: pytest.MonkeyPatch) -> None:
     """Emulate Python 3.11.2, which unlike later versions cannot abort a TLS connection that was closed twice."""
+    if "exc" in inspect.signature(sslproto.SSLProtocol._abort).parameters:
+        return  # the emulation needs the internals of that version
 
     def abort(transport: Any) -> None:
         transport._closed = True
