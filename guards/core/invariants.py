@@ -222,12 +222,9 @@ def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     if pool.scope is Scope.CONTROL_PLANE:
         return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _names(permit, machine)]
     members = [m for each in pool.sets if _names(permit, each) for m in _members(snapshot, pool, each.uid)]
-    found = []
-    for machine in members:
-        ahead = sum(_rank(pool, other) > _rank(pool, machine) for other in members)
-        if _is_up(machine) and ahead < len(members) - (permit.floor or 0):
-            found.append(machine.name)
-    return found
+    ranks = sorted(_rank(pool, machine) for machine in members)
+    going = set(ranks[permit.floor :])  # any machine that ties with one of these may go instead
+    return [machine.name for machine in members if _is_up(machine) and _rank(pool, machine) in going]
 
 
 def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:

@@ -52,8 +52,8 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
     count = len(living(poll.snapshot.machines_in(pool)))
     ways = [safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
     if not unproven_successors(poll, going):
-        text = "remove them together, which skips their checks and hooks and can lose their data"
-        ways.append(commands.overriding(poll, going[0], text))
+        together = "remove them together, which skips their checks and hooks and can lose their data"
+        ways.append(commands.overriding(poll, going[0], together))
     limits = f"the soak time, checks or hooks allow {limit} at a time"
     text = f"Cluster API would remove {len(going)} machines in one write, and {limits}"
     yield Finding("scale-down", text, remedies=tuple(ways))
