@@ -32,7 +32,7 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
     """Return what `permit` violates. `gate` is the RolloutPermit as it is about to be written, with that permit."""
     pool = _pool_of(snapshot, permit)
     if pool is None:
-        return [Violation("target", "no pool has that Machine or MachineSet")]
+        return [Violation("target", "no pool has that Machine, or that generation of the MachineSet")]
     usable = _usable(snapshot, gate)
     taken = _taken(snapshot, pool, [permit])
     # Two permits can each take a surplus machine, and together one that the pool needs.
@@ -92,6 +92,8 @@ def _order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> s
         if _missing(snapshot, pool, usable) > 0:
             return f"{pool} lacks an available machine"
         for machine in snapshot.machines_in(pool):
+            if not _is_up(machine) or _has_permit(machine, usable):  # a surplus hides it from the count above
+                return f"{machine.name} is not available, or may go"
             if machine.outdated and not is_retry:
                 return f"{machine.name} is still outdated"
     return ""
@@ -120,7 +122,9 @@ def _replacements(
             recorded = sum(_is_up(machine) and machine.name in announced for machine in snapshot.machines_in(each))
             # An earlier permit that takes a successor continues that successor's replacement, which is counted above.
             opening = [p for p in usable if each is pool or successors.isdisjoint(_may_take(snapshot, each, p))]
-            going = max(_taken(snapshot, each, opening), recorded)
+            # The other machines of that write still open one each.
+            continuing = successors.intersection(name for p in usable for name in _may_take(snapshot, each, p))
+            going = max(_taken(snapshot, each, opening), _taken(snapshot, each, usable) - len(continuing), recorded)
             # Where nothing guards the data, a scale-down may take several machines in one write.
             count += min(going, 1) if each is pool and not own_is_guarded else going
     if count > parameters.max_concurrent_unavailable:
@@ -151,8 +155,10 @@ def _is_up(machine: Machine) -> bool:
 
 def _pool_of(snapshot: Snapshot, permit: Permit) -> Pool | None:
     for pool in snapshot.pools:
-        targets = snapshot.machines_in(pool) if pool.scope is Scope.CONTROL_PLANE else pool.sets
-        if any(each.uid == permit.uid for each in targets):
+        # A permit for a later generation would seem to take nothing now, and become usable afterwards.
+        sets = [each for each in pool.sets if each.generation == permit.generation]
+        targets = snapshot.machines_in(pool) if pool.scope is Scope.CONTROL_PLANE else sets
+        if any(each.uid == permit.uid and _names(permit, each) for each in targets):
             return pool
     return None
 
@@ -221,9 +227,13 @@ def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
         return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _names(permit, machine)]
-    members = [m for each in pool.sets if _names(permit, each) for m in _members(snapshot, pool, each.uid)]
+    machine_set = next((each for each in pool.sets if _names(permit, each)), None)
+    if machine_set is None:
+        return []
+    members = _members(snapshot, pool, machine_set.uid)
     ranks = sorted(_rank(pool, machine) for machine in members)
-    going = set(ranks[permit.floor :])  # any machine that ties with one of these may go instead
+    # Those beyond the replicas go without this permit. Any machine that ties with one of the rest may go instead.
+    going = set(ranks[permit.floor : machine_set.replicas])
     return [machine.name for machine in members if _is_up(machine) and _rank(pool, machine) in going]
 
 

@@ -630,3 +630,25 @@ def test_replacement_holds_the_control_plane_beside_a_worker_that_waits_for_its_
 
 def test_budget_assumes_that_an_in_place_update_passes_over_a_worker_without_a_node() -> None:
     assert violated(permit("w-old", 2), w="old old old+nodeless", w_pool=sets(3, 0, moves=True)) == {"budget"}
+
+
+@pytest.mark.parametrize("change", [{"generation": 0}, {"generation": 2}, {"name": "another"}], ids=str)
+def test_target_must_have_the_name_and_the_generation_of_the_permit(change) -> None:
+    assert violated(replace(permit("w-old", 0), **change), w=OLD) == {"target"}
+
+
+@pytest.mark.parametrize(
+    ("fourth", "permits", "expected"), [("new", [], set()), ("new", [CP_1], {"order"}), ("broken", [], {"order"})]
+)
+def test_order_counts_a_surplus_control_plane_machine(fourth, permits, expected) -> None:
+    assert violated(WORKER, cp=f"new new new {fourth}", w=OLD, permits=permits) == expected
+
+
+def test_order_makes_no_exception_for_a_named_successor_that_an_earlier_write_takes() -> None:
+    assert violated(WORKER, cp=OLD, w_pool=sets(3, 0), **RETRY | {"w": "old+marked old old old"}) == {"order"}
+
+
+@pytest.mark.parametrize(("budget", "expected"), [(2, {"replacement"}), (3, set())])
+def test_replacement_counts_a_machine_that_goes_with_the_successor_of_another_pool(budget, expected) -> None:
+    other = {"x": "old+marked old old old old", "records": [record("x", "x-1")], "permits": [permit("x-old", 3)]}
+    assert violated(WORKER, w=OLD, **other, canary=SOAK, maxConcurrentUnavailable=budget) == expected

@@ -121,3 +121,10 @@ def test_unguarded_removal_does_not_push_a_guarded_one_of_the_same_poll_over_the
 def test_scale_down_does_not_take_a_worker_that_has_just_become_ready_beside_one_that_is_down(other: str) -> None:
     poll = make_poll(cp=OLD, w=f"new new new+unavailable+marked new+{other}")
     assert allowed_names(strict(poll)) == ["cp-1"]
+
+
+@pytest.mark.parametrize(("revoked", "expected"), [(1, []), (79, []), (80, ["w-old"])])
+def test_retry_waits_for_the_permit_of_a_surplus_control_plane_machine(revoked, expected) -> None:
+    retry = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
+    poll = make_poll(cp="new new new new", permits=[permit("cp-1", revoked=revoked)], **retry)
+    assert allowed_names(poll) == expected
