@@ -73,8 +73,13 @@ class Check:
     skip_for_repair: bool = False
     """Whether a broken machine may be replaced although this check fails."""
 
-    def __str__(self) -> str:
+    @property
+    def key(self) -> str:
+        """Return what identifies the check in the run state. The format is stored data."""
         return f"{self.name} of {self.pool}" if self.pool else self.name
+
+    def __str__(self) -> str:
+        return self.key
 
 
 def admin_secret(cluster: str) -> str:

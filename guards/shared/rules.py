@@ -40,12 +40,18 @@ class Rule:
     text: str
     ends_run: bool = False
     """Waiting cannot resolve this hold. The run ends, so that it releases the cluster's mutex for the next run."""
+    completes_machine: bool = False
+    """In enforce mode, it ends the run only once no machine is unavailable."""
+    waits_after_commit: bool = False
+    """It refuses a new run, but an active run that finds it after a change of the spec does not fail for that."""
     ends_repair_run: bool = False
     """A repair run ends at this hold too, although an ordinary run waits for the operator."""
     needs_commit: bool = False
     """Only a change of the spec can make this precondition pass."""
     pages: bool = False
     """This wait may never end unless an operator acts, so it counts toward the alert."""
+    may_restart: bool = False
+    """The timer of this wait can restart for ever, so the time until the alert runs from its start."""
     warns: bool = False
     """`status` and `explain` show it as a warning."""
     is_routine: bool = False
@@ -118,11 +124,13 @@ REFUSALS = {
     "paused": Rule(
         "the Cluster, control plane, MachineDeployment, MachineSet or Machine is paused by spec or annotation. An "
         "active run waits instead. A paused MachineDeployment is accepted while another pool rolls",
+        waits_after_commit=True,  # pausing is itself a change of the spec
         is_transient=True,
     ),
     "hold": Rule(
         "the Cluster has the annotation `capi-rollout/hold: <reason>`",
         ends_run=True,
+        completes_machine=True,
         warns=True,
         is_transient=True,
         headline="An operator has put the rollout on hold",
@@ -277,6 +285,7 @@ GATE = {
     ),
     "recovery": Rule(
         "a machine that may hold a last copy is back, but has not been seen available for five minutes yet",
+        may_restart=True,
         headline="A machine that may have a last copy holds the rollout",
         awaits="confirmation that a machine stays Ready",
         advice="if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of "
@@ -376,6 +385,7 @@ PRECONDITIONS = {
     "version-skew": Rule(
         "the version is not vX.Y.Z, or Cluster API would not create a worker of it; exits with code 3",
         ends_run=True,
+        waits_after_commit=True,  # the workers of a commit can arrive one sync wave before its control plane
         needs_commit=True,
         warns=True,
         headline=_BAD_VERSION,

@@ -92,7 +92,7 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
         if not released:
             return typer.echo(f"{snapshot.cluster.name}: nothing to release")
         plan = [f"release {each}, paused by {printable(braked[each][-1].by, 200)}" for each in released]
-        resumed = [each for each in released if all(one.by for one in found[each] if str(one) == str(each))]
+        resumed = [each for each in released if all(one.by for one in found[each] if one.is_of(each))]
         ask(as_typed("\n".join([*plan, *warnings(poll, resumed)])), yes)
         for one in (one for each in released for one in braked[each]):
             done = pause.lift(client, snapshot.cluster.namespace, one)

@@ -51,6 +51,10 @@ class Pause:
     by: str
     """The author and time of the pause. Empty if `brake` did not set it."""
 
+    def is_of(self, pool: Pool) -> bool:
+        """Return whether the annotation is on the pool itself, and not on one of its MachineSets or Machines."""
+        return (self.kind.name, self.name) == (pool.kind, pool.name)
+
     def __str__(self) -> str:
         return f"{self.kind.name} {self.name}"
 

@@ -20,6 +20,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import few
 from guards.parameters import BudgetScope, Scope
 from guards.shared.remedies import inspection, new_run
+from guards.shared.rules import traits
 
 
 def has_repairs(poll: Poll) -> bool:
@@ -59,8 +60,10 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     if refused := _impossible_retry(poll):
         return refused
     first = next((t for t in plan(poll) if t.pool.scope in poll.up_to(step) and t.pool not in poll.parked), None)
-    if first and first.hold and first.final and not (first.hold.rule == "hold" and is_any_unavailable(poll)):
-        return replace(first.hold, subject=str(first.pool))
+    if first and first.hold and first.final:
+        is_postponed = traits(first.hold.rule).completes_machine and is_any_unavailable(poll)
+        if not is_postponed:
+            return replace(first.hold, subject=str(first.pool))
     if any(blocked_replicas(poll, pool) for pool in poll.pools):
         return next(needs_control_plane_run(poll), None)
     return next(_repairs_of_another_run(poll, first), None)
