@@ -104,6 +104,7 @@ def _forked(holds: Callable[[], bool], limit: float) -> str:
 
     Return "survived" if true, "killed" if false or it raises, "timeout" after `limit` seconds.
     """
+    ended, held_open = os.pipe()  # it becomes readable when the fork exits
     pid = os.fork()
     if not pid:
         code = 1
@@ -114,7 +115,7 @@ def _forked(holds: Callable[[], bool], limit: float) -> str:
             code = 0 if holds() else 1
         finally:
             os._exit(code)
-    ended = os.pidfd_open(pid)
+    os.close(held_open)
     in_time, *_ = select.select([ended], [], [], None if limit == float("inf") else limit)
     os.close(ended)
     if not in_time:
