@@ -30,7 +30,7 @@ def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
     """Check that a step restarted while the control plane is paused waits for the resume instead of exiting with code
     3.
 
-    A restart while the Lease is held must not change the exit code or rule (L-6, L-7).
+    A restart while the Lease is held must not change the exit code or rule.
     """
     simulation = Simulation()
     simulation.change(CONTROL_PLANE, version=NEW_VERSION)
@@ -43,7 +43,7 @@ def test_pod_restart_while_control_plane_is_paused_does_not_fail_run() -> None:
 def test_restarted_pod_exits_with_the_result_that_the_killed_pod_had_stored_in_the_lease() -> None:
     """Check that a restarted pod exits with the code 3 that the killed pod had stored in the Lease, not with 0.
 
-    The stored result is final. Only a new run may accept the changed replica count as its baseline (F-E10).
+    The stored result is final. Only a new run may accept the changed replica count as its baseline.
     """
     scenario = SCENARIOS["scaled"]
     whole = play(Stage(scenario.simulation()))
@@ -133,9 +133,7 @@ def test_run_succeeds_if_it_starts_while_the_last_old_control_plane_machine_is_b
 
 
 def test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale() -> None:
-    """Check that a run started after a workload API outage waits for two Machines whose status is not yet refreshed
-    (F-E1, F-E2), instead of failing with [budget-left].
-    """
+    """The run waits for two Machines whose status is not yet refreshed, instead of failing with [budget-left]."""
     simulation = Simulation()
     faults.cut_workload(simulation)
     simulation.advance(6 * MINUTE)

@@ -1,6 +1,4 @@
-"""Tests in which the run's process freezes between a poll and a remediation action while the cluster changes (F-C4,
-F-D2, F-D5).
-"""
+"""Tests in which the run's process freezes between a poll and a remediation action while the cluster changes."""
 
 from collections.abc import Iterator
 
@@ -45,7 +43,7 @@ def test_run_whose_process_was_paused_does_not_remediate_based_on_data_read_befo
 def test_safety_checker_flags_a_reboot_that_is_sent_although_another_machine_has_just_died() -> None:
     """Check that the oracle flags a reboot sent just after a peer machine died.
 
-    No client can close this race (F-G10), so it is the positive control for the process-freeze test.
+    No client can close this race, so it is the positive control for the process-freeze test.
     """
     _, request = undisturbed(ACTS["worker"])[1].acted[0]
     judge, _ = ACTS["worker"].play(pause=(request, a_neighbour_dies))

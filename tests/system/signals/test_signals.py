@@ -1,4 +1,4 @@
-"""Send Unix signals at random moments to a real step process while it reboots or deletes a hung machine (T17).
+"""Send Unix signals at random moments to a real step process while it reboots or deletes a hung machine.
 
 The process talks to real servers. A moment is a number of requests, counted from the start of the process or from when
 the Lease records a remediation action. A failing run prints its seed; `ROLLOUT_TEST_SEED=… python -m pytest

@@ -123,7 +123,7 @@ def test_two_concurrent_pods_of_one_run_reboot_only_once() -> None:
 @pytest.mark.thorough
 def test_process_frozen_for_a_minute_does_not_reboot_based_on_its_outdated_poll() -> None:
     """Check that a reboot is withheld when a minute passes between the last poll and the call, because the observed
-    data has expired (F-C4).
+    data has expired.
     """
     bench = bench_of("workers", heals=True)
     frozen: list[str] = []

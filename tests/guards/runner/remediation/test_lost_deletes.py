@@ -40,7 +40,7 @@ def run(bench: Bench, door: Lossy) -> Result:
 @pytest.mark.thorough
 def test_machine_delete_is_not_sent_again_if_it_succeeded_but_its_response_was_lost() -> None:
     """Check that a delete whose connection is reset after it was applied is confirmed by the
-    Machine's absence (F-A3).
+    Machine's absence.
     """
     bench = hanging()
     door = Lossy(bench, Unreachable("whether it was done is unknown: reset"), done=True)
@@ -52,9 +52,7 @@ def test_machine_delete_is_not_sent_again_if_it_succeeded_but_its_response_was_l
 
 @pytest.mark.thorough
 def test_a_delete_that_never_arrived_is_not_sent_again() -> None:
-    """Check that a delete with unknown outcome is not repeated when the Machine stays, so an operator must decide
-    (F-A2, F-A7, F-A18).
-    """
+    """Check that a delete with unknown outcome is not repeated when the Machine stays, so an operator must decide."""
     bench = hanging()
     door = Lossy(bench, Unreachable("whether it was done is unknown: HTTP 500: failed calling webhook"), done=False)
     ending = run(bench, door)
@@ -76,7 +74,7 @@ def test_machine_delete_that_the_api_server_refused_is_not_sent_again() -> None:
 @pytest.mark.thorough
 def test_remediation_is_postponed_and_performed_later_if_the_machine_changed_since_the_last_poll() -> None:
     """Check that a Machine change noticed just before the call defers the remediation action, which is evaluated again
-    and then performed (F-A11).
+    and then performed.
     """
     bench = hanging()
     world, touched = bench.simulation, []

@@ -87,7 +87,7 @@ def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(kil
 def test_run_survives_an_api_outage_of_under_fifteen_minutes_in_a_self_managed_cluster() -> None:
     """Check that a run survives an outage of a self-managed cluster, where both APIs are one server.
 
-    The workload API fails shortly before the management API (F-A16).
+    The workload API fails shortly before the management API.
     """
     bench = rolling()
     world = bench.simulation

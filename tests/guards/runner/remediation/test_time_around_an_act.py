@@ -56,7 +56,7 @@ def test_rebooting_a_stuck_machine_counts_as_progress_and_resets_the_step_timeou
 
 def test_stuck_machine_is_not_deleted_sooner_because_the_step_process_was_frozen() -> None:
     """Check that ten minutes in which the process is frozen, between its decision and the final Talos queries, do not
-    count as time unreachable (F-C4).
+    count as time unreachable.
     """
     bench = bench_of("workers", heals=False)
     world = bench.simulation
