@@ -7,10 +7,14 @@ import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable
+from functools import partial
 from multiprocessing import Pool
 from pprint import pformat
 
-from tests.rollouts.replicated.driver import simulate
+import pytest
+
+from tests.rollouts.replicated.driver import World, simulate
+from tests.rollouts.replicated.missing_holds import HOLDS, faults_of, invariants_named_by, is_livelocked, remove_hold
 from tests.rollouts.replicated.model import judge
 from tests.rollouts.replicated.repository import flaw_of
 from tests.rollouts.replicated.scenario import Scenario, draw
@@ -27,8 +31,15 @@ Outcome = tuple[str, dict[str, set[str]], float]
 """A seed's line if it fails, the names under which it is counted by the title of their table, and its CPU seconds."""
 
 
-def show(scenario: Scenario, full_log: bool) -> bool:
-    world = simulate(scenario)
+def simulate_without(hold: str | None, scenario: Scenario) -> World:
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        if hold:
+            remove_hold(monkeypatch, hold)
+        return simulate(scenario)
+
+
+def show(scenario: Scenario, full_log: bool, without: str | None) -> bool:
+    world = simulate_without(without, scenario)
     print(pformat(scenario, width=120), timeline(world, full_log=full_log), sep="\n")
     return all(finding.excuse for finding in judge(world.history))
 
@@ -53,6 +64,21 @@ def outcome(scenario: Scenario) -> Outcome:
         "violation": set(kinds),
     }
     return line, counts, time.process_time() - began
+
+
+def outcome_without(hold: str, scenario: Scenario) -> Outcome:
+    """Judge only the fault that the missing hold prevents. A run is expected to fail at the second check."""
+    began = time.process_time()
+    history = simulate_without(hold, scenario).history
+    found, effects = faults_of(history, hold), set()
+    for run in history.runs:
+        effects |= {f"the second check objects: {name}" for name in invariants_named_by(run.message)}
+    if is_livelocked(history, hold):
+        effects.add("the before hooks repeat for ever")
+    elif history.crash:
+        found.append(history.crash)
+    line = f"{scenario.seed}: {found[0]}" if found else ""
+    return line, {"effect": effects}, time.process_time() - began
 
 
 def _kind_of(remedy: str) -> str:
@@ -83,6 +109,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="the number of processes")
     parser.add_argument("--undisturbed", action="store_true", help="leave out the disturbances")
     parser.add_argument("--log", action="store_true", help="include every log line of the runs in the timeline")
+    parser.add_argument("--without", choices=HOLDS, help="remove these holds, so that only the second check remains")
     arguments = parser.parse_args()
     last = arguments.first if arguments.last is None else arguments.last
     if last < arguments.first:
@@ -92,15 +119,16 @@ def main() -> int:
     scenarios = [draw(seed) for seed in range(arguments.first, last + 1)]
     if arguments.undisturbed:
         scenarios = [scenario.undisturbed() for scenario in scenarios]
+    play = partial(outcome_without, arguments.without) if arguments.without else outcome
     gc.freeze()
     gc.set_threshold(50_000)
     if len(scenarios) == 1:
-        passed = show(scenarios[0], arguments.log)
+        passed = show(scenarios[0], arguments.log, arguments.without)
     elif arguments.jobs == 1:
-        passed = summarize(map(outcome, scenarios))
+        passed = summarize(map(play, scenarios))
     else:
         with Pool(arguments.jobs) as pool:
-            passed = summarize(pool.imap(outcome, scenarios))
+            passed = summarize(pool.imap(play, scenarios))
     return 0 if passed else 1
 
 

@@ -82,6 +82,7 @@ class World:
         cluster = self.cluster
         workflow = Workflow(cluster, given)
         run = facts.Run(workflow.name, cluster.seconds, action=action, scope=workflow.parameters.scope.value)
+        run.budget_per_scope = given.get("budgetScope") == "scope"
         run.repair = given.get("repair") == "true"
         run.named = tuple(filter(None, given.get("repairMachines", "").split(",")))
         self.history.runs.append(run)

@@ -29,6 +29,7 @@ from tests.support.rollouts.watched import WatchedRun, inputs
 START, BEFORE, AFTER, END = "beforeRollout", "beforeMachine", "afterMachine", "afterRollout"
 ALL = {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"], END: ["tidy"]}
 TEMPLATES = {START: "before-rollout", BEFORE: "before-machine", AFTER: "after-machine", END: "after-rollout"}
+ROUNDS_SPIN = "the rounds spin"
 
 Process = Generator[float, None, object]
 """A simulated process: a generator that yields the number of seconds to sleep."""
@@ -202,7 +203,7 @@ class HookedRun(WatchedRun):
             found = dict(zip(FIELDS, following.split(SEPARATOR), strict=True))
             following = yield from self._machine(one, step, found, given)
             self._end(one, bool(following))
-        raise AssertionError("the rounds spin")
+        raise AssertionError(ROUNDS_SPIN)
 
     def _machine(self, one: dict, step: dict, found: dict[str, str], given: dict[str, str]) -> Process:
         """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""

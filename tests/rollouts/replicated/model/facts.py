@@ -293,6 +293,8 @@ class Run:
     action: Action | None = None
     """The printed command that submitted the run."""
     scope: str = "all"
+    budget_per_scope: bool = False
+    """Whether the operator has passed `--budget-scope scope`, which replaces a shared budget for this run."""
     repair: bool = False
     named: tuple[str, ...] = ()
     """The machines whose data the operator has given up for this run."""
