@@ -131,11 +131,11 @@ class Oracle:
         admission = self._world.admission
         cached, latest = _unrevoked(admission.cached.status), _unrevoked(admission.revisions[-1].status)
         for key, permit in self.permits.items():
-            was_valid, permit.is_valid = permit.is_valid, key in cached and self._now < self._expiry(cached[key])
+            permit.is_valid = key in cached and self._now < self._expiry(cached[key])
             entries = [each[key] for each in (cached, latest) if key in each]
             if entries:
                 permit.usable_until = max(map(self._expiry, entries)) + LATE_WRITE
-            elif was_valid or permit.usable_until == math.inf:
+            else:
                 permit.usable_until = min(permit.usable_until, self._now + LATE_WRITE)
             if entries and isinstance(permit.target, SetRecord):
                 permit.was_untied |= admission.admits_current(permit.target.owner, "another")

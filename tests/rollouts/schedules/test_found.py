@@ -2,9 +2,10 @@
 
 import pytest
 
-from tests.rollouts.schedules.catalogue import WORKERS
+from tests.rollouts.schedules.catalogue import TALOS, WORKERS
 from tests.rollouts.schedules.placing import placed
 from tests.rollouts.schedules.play import play
+from tests.rollouts.schedules.schedule import Fault, Schedule
 
 pytestmark = pytest.mark.thorough
 
@@ -26,3 +27,11 @@ def test_pool_keeps_its_spec_until_a_renewal_that_was_admitted_in_time_is_stored
     late = ("renewal", "kill", 84), ("renewal", "late-write", 33.5)
     outcome = play(placed(WORKERS, *late, ("end of late-write", "commit", "a")))
     assert outcome.findings == []
+
+
+def test_permit_that_is_revoked_before_the_policy_has_seen_it_holds_the_next_machine_only_for_the_grace() -> None:
+    names = [point.name for point in play(Schedule(TALOS)).points]
+    before = names.index("grant", names.index("renewal")) - 1
+    outcome = play(Schedule(TALOS).plus(before, Fault("revert", "cp")).plus(before, Fault("stale-cache", 5.5)))
+    assert outcome.findings == []
+    assert [*outcome.removals] == ["cp-1", "cp-4"]
