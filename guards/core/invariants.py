@@ -5,7 +5,7 @@ holds, which are stricter. So a violation is a bug in the holds, and never a rea
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
@@ -15,11 +15,14 @@ from guards.parameters import BudgetScope, Parameters, Scope
 from guards.shared.canary import parse_canary, pool_key
 from guards.shared.check_specs import decode
 from guards.shared.hooks import Phase, hooks_of
+from guards.shared.naming import STABLE_CONTROL_PLANE
 
 LATE_WRITE = timedelta(seconds=34)
 """How long the API server can take to store a write that it has admitted."""
 LATE_REVOCATION = LATE_WRITE + timedelta(seconds=6)
 """How long a revocation can take to be stored, and to reach the policy's cache."""
+LATE_REBOOT = timedelta(seconds=90)
+"""How long a Machine can still be Ready after an in-place update that reboots its host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,15 +49,16 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
     continued = [each for each in gate.records.replacements if each.successor in going and not each.available_at]
     records = [each for each in gate.records.replacements if each not in continued[:taken]]
 
+    worst = _with_reboots(snapshot, parameters)
     found = {}
     if pool.scope is Scope.CONTROL_PLANE:
-        found["quorum"] = _quorum(snapshot, pool, permit, usable)
+        found["quorum"] = _quorum(worst, pool, permit, usable)
     if cost > 1 or (taken > 0 and parameters.repair):
         found["cost"] = f"it takes {taken} available machines"
     if cost > 0:
-        found["budget"] = _budget(snapshot, parameters, pool, usable)
+        found["budget"] = _budget(worst, parameters, pool, usable)
     if cost > 0 and pool.scope is Scope.WORKERS:
-        found["order"] = _order(snapshot, usable, is_retry=is_retry)
+        found["order"] = _order(worst, usable, is_retry=is_retry)
     if taken > 0 and not is_retry:
         found["replacement"] = _replacements(snapshot, parameters, pool, usable, records)
     return [Violation(invariant, text) for invariant, text in found.items() if text]
@@ -110,7 +114,7 @@ def _replacements(
             continue  # its machine is counted below
         is_filled = record.scale_down or (record.successor and record.was_ready)
         lacks_a_worker = record.scope is Scope.WORKERS and record.gone_at and not is_filled
-        if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _is_upgrading(snapshot, pool):
+        if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _awaits_upgrade(snapshot, pool, record):
             continue  # Cluster API creates that worker only after the control plane's upgrade
         if own_is_guarded or _is_guarded(parameters, record.pool):
             count += 1
@@ -144,8 +148,22 @@ def _is_guarded(parameters: Parameters, key: str) -> bool:
     return any(hooks_of(parameters.hooks, phase, [key]) for phase in phases)
 
 
-def _is_upgrading(snapshot: Snapshot, pool: Pool) -> bool:
-    return any(machine.version != pool.version for machine in snapshot.machines_in(pool))
+def _awaits_upgrade(snapshot: Snapshot, control_plane: Pool, record: Replacement) -> bool:
+    for pool in snapshot.pools:
+        if pool_key(pool.scope, pool.name) == record.pool and {STABLE_CONTROL_PLANE, "All"} & set(pool.skipped_checks):
+            return False
+    return any(machine.version != control_plane.version for machine in snapshot.machines_in(control_plane))
+
+
+def _with_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+    """Return the snapshot as if each machine that has just been updated in place had begun to reboot."""
+    # A run attributes nothing to an update that is older than its timeout.
+    limit = min(LATE_REBOOT, parameters.control_plane_timeout, parameters.workers_timeout)
+    machines = []
+    for machine in snapshot.machines:
+        may_reboot = machine.update_changed_at and abs(snapshot.server_time - machine.update_changed_at) < limit
+        machines.append(replace(machine, ready=Ready.UNKNOWN) if may_reboot else machine)
+    return replace(snapshot, machines=tuple(machines))
 
 
 def _is_up(machine: Machine) -> bool:

@@ -35,9 +35,14 @@ UNUSED = {"departed": "", "departed_at": None, "gone_at": None}
 """The fields of a record whose permit has not been used yet."""
 
 
-def violated(new: Permit, *, permits=(), **description) -> set[str]:
-    """Return the invariants that `new` violates beside `permits`, in the cluster that `make_poll` builds."""
+def violated(new: Permit, *, permits=(), updated=(), **description) -> set[str]:
+    """Return the invariants that `new` violates beside `permits`, in the cluster that `make_poll` builds.
+
+    `updated` maps a machine to the seconds since the end of its in-place update.
+    """
     poll = make_poll(permits=permits, **description)
+    for name, seconds in dict(updated).items():
+        poll = with_machine(poll, name, update_changed_at=after(-seconds))
     gate = replace(poll.snapshot.gate, permits=(*permits, new))
     return {each.invariant for each in violations(poll.snapshot, poll.parameters, gate, new)}
 
@@ -136,11 +141,12 @@ def test_quorum_counts_an_override_until_34_s_after_its_expiry(expired, expected
     assert violated(CP_1, cp=OLD, overrides=[opened], maxConcurrentUnavailable=2) == expected
 
 
-@pytest.mark.parametrize(("granted", "expected"), [(-11, set()), (-10, set()), (-9, {"quorum"})])
+@pytest.mark.parametrize(("granted", "expected"), [(-101, set()), (-100, set()), (-99, {"quorum"})])
 def test_quorum_ignores_a_permit_that_an_in_place_update_has_used(granted, expected) -> None:
-    """The update of cp-2 ended 10 s ago."""
     other = permit("cp-2", granted_at=after(granted))
-    assert violated(CP_1, cp="old new+updated old", permits=[other], maxConcurrentUnavailable=2) == expected
+    assert (
+        violated(CP_1, cp="old new old", updated={"cp-2": 100}, permits=[other], maxConcurrentUnavailable=2) == expected
+    )
 
 
 def test_quorum_ignores_an_override_for_the_same_machine() -> None:
@@ -652,3 +658,38 @@ def test_order_makes_no_exception_for_a_named_successor_that_an_earlier_write_ta
 def test_replacement_counts_a_machine_that_goes_with_the_successor_of_another_pool(budget, expected) -> None:
     other = {"x": "old+marked old old old old", "records": [record("x", "x-1")], "permits": [permit("x-old", 3)]}
     assert violated(WORKER, w=OLD, **other, canary=SOAK, maxConcurrentUnavailable=budget) == expected
+
+
+@pytest.mark.parametrize(("seconds", "may_reboot"), [(-90, False), (-1, True), (0, True), (89, True), (90, False)])
+@pytest.mark.parametrize(
+    ("new", "pools", "machine", "expected"),
+    [
+        (CP_1, {"cp": "old new old"}, "cp-2", {"quorum", "budget"}),
+        (WORKER, {"w": OLD}, "cp-2", {"order"}),
+        (WORKER, {"w": OLD, "x": "new new new"}, "x-1", {"budget"}),
+    ],
+)
+def test_machine_is_not_relied_on_for_90_s_after_an_in_place_update(new, pools, machine, expected, seconds, may_reboot):
+    assert violated(new, **pools, updated={machine: seconds}) == (expected if may_reboot else set())
+
+
+@pytest.mark.parametrize("timeout", ["controlPlaneTimeout", "workersTimeout"])
+def test_in_place_update_that_is_older_than_a_timeout_is_over(timeout) -> None:
+    assert violated(WORKER, w=OLD, updated={"cp-2": 70}, **{timeout: "60s"}) == set()
+
+
+def test_machine_that_has_just_been_updated_in_place_still_has_a_cost() -> None:
+    assert violated(WORKER, cp=OLD, w="old+updated+marked old old") == {"order"}
+
+
+@pytest.mark.parametrize(
+    ("pool", "skipped", "expected"),
+    [
+        ("w_pool", "ControlPlaneIsStable", {"replacement"}),
+        ("w_pool", "All", {"replacement"}),
+        ("w_pool", "KubeadmVersionSkew", set()),
+        ("x_pool", "All", set()),
+    ],
+)
+def test_replacement_counts_a_missing_worker_that_need_not_wait_for_the_upgrade(pool, skipped, expected) -> None:
+    assert violated(CP_1, **UPGRADE, x="new new new", **{pool: {"skipped_checks": (skipped,)}}) == expected
