@@ -154,3 +154,10 @@ def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})
     assert note_passes(poll) == replace(poll.memory, passed={"ceph": (ago(50), ago(20)), "restarted": earlier})
+
+
+@pytest.mark.parametrize("reading", [None, FAILING, passing(900, started=31), passing(59)])
+def test_every_wait_for_a_health_check_says_which_check_is_awaited(reading: Reading | None) -> None:
+    wait = check_wait(make_poll(checks={CEPH: reading}), CEPH, None, "w-1")
+    assert wait is not None
+    assert wait.about == "check ceph"

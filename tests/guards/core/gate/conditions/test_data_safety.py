@@ -272,3 +272,24 @@ def test_new_machine_whose_node_is_not_ready_may_be_removed_before_its_after_mac
     successor, stored = failed("w-1", 10, node_ready=node), [succeeded("w-0", "w-1", pending=(Departure("w-0"),))]
     poll = make_poll(successor, W_2, W_3, records=stored, **hooks())
     assert [len(list(hooks_after(poll, WORKER_POOL, removal(each)))) for each in (successor, W_2)] == [count, 1]
+
+
+def test_three_members_are_replaced_one_at_a_time_even_with_a_larger_budget() -> None:
+    poll = make_poll(CP_2, CP_3, records=[vacant("cp-1")], soak={"": "1m"}, max_concurrent_unavailable=2)
+    assert [each.name for each in holding(poll, CP_POOL, removal(CP_2))] == ["cp-1"]
+    assert holding(poll, WORKER_POOL, removal(W_2)) == []
+
+
+@pytest.mark.parametrize(("successor", "command"), [("w-1", "explain"), ("w-2", "gate open")])
+def test_broken_machine_is_offered_no_override_if_it_can_be_retried(successor: str, command: str) -> None:
+    broken = failed("w-1", 900)
+    poll = make_poll(broken, W_2, W_3, records=[succeeded("w-0", successor)], checks={CEPH: FAILING})
+    (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
+    assert f"capi-rollout {command}" in wait.remedies[-1].command
+
+
+@pytest.mark.parametrize(("named", "awaited"), [("w-1", ["check slow"]), ("", ["check ceph", "check slow"])])
+def test_retry_defers_only_the_checks_that_fail(named: str, awaited: list[str]) -> None:
+    successor, checks = ready("w-1", 900, outdated=OUTDATED), {CEPH: FAILING, check("slow"): passing(10)}
+    poll = make_poll(successor, W_2, W_3, records=[succeeded("w-0", "w-1")], checks=checks, repairMachines=named)
+    assert [each.about for each in health_checks(poll, WORKER_POOL, removal(successor))] == awaited

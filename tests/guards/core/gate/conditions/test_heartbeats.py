@@ -6,12 +6,14 @@ from datetime import timedelta
 import pytest
 
 from guards.core.checkpoint import lasting_part, suspended
+from guards.core.gate.commands import CORE_CONTROLLER
 from guards.core.gate.conditions.heartbeats import heartbeats, heartbeats_to_succeed, lacks_heartbeat, note_connection
 from guards.core.gate.machines.removals import Loss
 from guards.core.heartbeats import Beat, Heartbeats, NodeLease
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
+from guards.shared.remedies import Risk
 from tests.support.core.builders import deleting, machine
 from tests.support.gate.builders import W_2, W_3, WORKER_POOL, ago, failed, make_poll, ready, removal
 
@@ -116,3 +118,29 @@ def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> 
 def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:
     stored = Wait("heartbeat", "closing"), Wait("heartbeat", "next", before="w-1"), Wait("soak", "")
     assert heartbeats_to_succeed(make_poll(memory={"observes": True, "waits": stored})) == stored[:1]
+
+
+def test_each_cause_has_a_notification_key_of_its_own() -> None:
+    disconnected = make_poll(memory={"connected": True}, **RUN)
+    polls = disconnected, connected(error="401"), connected(stale="w-2"), connected(stale="w-3")
+    keys = {wait.key for poll in polls for wait in held(poll)}
+    assert len(keys) == len(polls)
+    assert all(keys)
+
+
+def test_rolling_on_without_the_connection_is_marked_as_a_loss_of_safeguards() -> None:
+    (wait,) = held(make_poll(memory={"connected": True}, **RUN))
+    assert [each.loss for each in wait.remedies] == [Risk.NOTHING, Risk.SAFEGUARDS]
+
+
+def test_unreadable_leases_can_be_fixed_by_connecting_again_or_ignored_at_a_risk_to_data() -> None:
+    (wait,) = held(connected(error="401"))
+    renew, ignore = wait.remedies
+    assert "capi-rollout connect --cluster homelab" in renew.command
+    assert " patch secret " in ignore.command
+    assert (renew.loss, ignore.loss) == (Risk.NOTHING, Risk.DATA)
+
+
+def test_a_silent_node_that_is_reported_ready_points_to_the_controller() -> None:
+    (wait,) = held(connected(stale="w-3"))
+    assert CORE_CONTROLLER in [each.command for each in wait.remedies]

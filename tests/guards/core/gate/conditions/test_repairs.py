@@ -5,7 +5,7 @@ Each case lists all findings, by their rule and by what they must name.
 
 import pytest
 
-from guards.core.gate.conditions.repairs import needs_a_name, recovery, repair_holds, why_named
+from guards.core.gate.conditions.repairs import blocking_request, needs_a_name, recovery, repair_holds, why_named
 from guards.core.gate.machines.removals import removals
 from guards.core.heartbeats import Heartbeats
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
@@ -16,6 +16,7 @@ from tests.support.gate.polls import (
     cases,
     heartbeats,
     machine_of,
+    machine_set,
     make_poll,
     pool_of,
     record,
@@ -66,9 +67,13 @@ WORKERS = {
     "the named one is marked": ({"w": "old+broken+marked old+broken old", "repairMachines": "w-1"}, []),
     "a silent worker ties with the others": ({"w": "old+off old old"}, [("delete-machine", "instead of w-1")]),
     "a silent worker is marked": ({"w": "old+off+marked old old"}, []),
+    "a silent worker is first and has no available peer": ({"w": "old+off old+unmet new", "repairMachines": "w-1"}, []),
     "a marked machine of another MachineSet is no rival": ({"w": "old+broken old new+marked"}, []),
     "a broken worker goes before a rebooting one": (
         {"w": "old+degraded+marked old+rebooting old", "repairMachines": "w-1,w-2"}, [],
+    ),
+    "a named rival may still come back": (
+        {"w": "old+broken old+rebooting old", "repairMachines": "w-1,w-2"}, [("repair-after", "w-2")],
     ),
     "an empty worker goes before a broken one": (
         {"w": "old+broken old+hostless old"}, [("delete-machine", "w-1 instead of w-2")],
@@ -180,3 +185,24 @@ def test_last_copy_that_has_come_back_waits_for_five_minutes():
 @pytest.mark.parametrize("workers", [OLD, BROKEN, "old+marked old+just-ready old"])
 def test_removal_does_not_wait_for_a_last_copy_that_has_recovered_is_down_or_stays(workers):
     assert findings(recovery, make_poll(w=workers, **recorded("w-1", "w-2"))) == []
+
+
+def test_last_copy_that_this_run_saw_created_waits_only_until_it_is_back():
+    poll = make_poll(w="old+just-ready+marked old old", **recorded("w-1"))
+    (wait,) = findings(recovery, with_machine(poll, "w-1", created_at=after(-600)))
+    assert wait.until is None
+
+
+def test_no_machine_blocks_the_request_to_remove_a_member():
+    assert findings(blocking_request, repairing(cp=TWO_BROKEN), "cp") == []
+
+
+def test_broken_successor_does_not_stall_the_controller_of_a_pool_with_a_surplus():
+    assert findings(blocking_request, repairing(w=f"{STALLED} old new+broken+unavailable new")) == []
+
+
+def test_stall_is_attributed_to_the_broken_successor_rather_than_to_another_old_machine_set():
+    pool = {"replicas": 4, "sets": (machine_set("w-old", 2), machine_set("w-old-2", 1), machine_set("w-new", 1))}
+    poll = repairing(w=f"{STALLED} old+broken+unavailable new+broken+unavailable", w_pool=pool)
+    poll = with_machine(poll, "w-3", machine_set="uid-w-old-2")
+    assert [each.name for each in findings(blocking_request, poll)] == ["w-4"]

@@ -79,3 +79,9 @@ def test_retry_waits_for_a_removal_that_is_permitted_at_the_same_poll():
     (hold,) = retry_holds(poll, *next_removal(poll, "w"), [next_removal(poll, "x")[1]])
     assert hold.rule == "retry"
     assert "x-1" in hold.text
+
+
+def test_retry_of_a_member_does_not_wait_for_its_own_permit():
+    poll = make_poll(cp=OLD, records=[record("cp", "cp-1")], repairMachines="cp-1", permits=[permit("cp-1")])
+    assert is_named_retry(poll, *next_removal(poll, "cp"))
+    assert list(retry_holds(poll, *next_removal(poll, "cp"), [])) == []

@@ -1,0 +1,49 @@
+"""A repair waits until runs have seen the machine down for five minutes (docs/rules.md)."""
+
+from datetime import timedelta
+
+import pytest
+
+from guards.core.gate.conditions.downtime import downtime, note_downtimes
+from guards.core.gate.machines.removals import Loss
+from guards.core.model import Ready
+from guards.core.run_state import Downtime
+from tests.support.core.builders import after
+from tests.support.gate.builders import AHEAD, W_2, W_3, WORKER_POOL, ago, failed, make_poll, removal
+from tests.support.gate.polls import cases
+
+BROKEN = failed("w-1", 900)
+
+
+def seen(seconds: int, since: int = 900) -> dict[str, Downtime]:
+    return {"uid-w-1": Downtime(ago(since), timedelta(seconds=seconds))}
+
+
+FAILURES = {
+    "it has lasted": (BROKEN, seen(70)),
+    "only the Machine's condition has changed": (failed("w-1", 900, ready_since=ago(5)), seen(70)),
+    "the Node has failed anew": (failed("w-1", 5), seen(0, since=5)),
+    "without a Node, the Machine's condition counts": (failed("w-1", 900, node="", node_ready_since=ago(5)), seen(70)),
+    "its state is unknown": (failed("w-1", 900, stale=True), seen(60)),
+    "the Node is Ready again": (failed("w-1", 900, node_ready=Ready.TRUE), {}),
+}
+
+
+@pytest.mark.parametrize(("machine", "expected"), **cases(FAILURES))
+def test_time_since_the_last_poll_counts_only_while_the_same_failure_is_seen(machine, expected):
+    poll = make_poll(machine, W_2, W_3, memory={"downtimes": seen(60), "looked_at": ago(10) - AHEAD})
+    assert note_downtimes(poll).downtimes == expected
+
+
+@pytest.mark.parametrize(
+    ("second", "about", "left"), [(W_2, "w-1 stays down", 240), (failed("w-2", 900), "w-1, w-2 stay down", 300)]
+)
+def test_repair_waits_until_every_broken_machine_has_been_seen_down_for_five_minutes(second, about, left):
+    poll = make_poll(BROKEN, second, W_3, memory={"downtimes": seen(60)})
+    (wait,) = downtime(poll, WORKER_POOL, removal(BROKEN, loss=Loss.BROKEN))
+    assert (wait.rule, wait.about, wait.until) == ("downtime", about, after(left))
+
+
+def test_removal_of_a_healthy_machine_does_not_rely_on_another_one_being_broken():
+    poll = make_poll(BROKEN, W_2, W_3, memory={"downtimes": seen(60)})
+    assert list(downtime(poll, WORKER_POOL, removal(W_2))) == []
