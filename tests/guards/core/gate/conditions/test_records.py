@@ -14,6 +14,7 @@ from guards.core.gate.conditions.records import (
     other_replacements,
     records,
     soak_of,
+    unproven_successors,
 )
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Ready
@@ -199,3 +200,20 @@ def test_replacement_keeps_waiting_for_its_hooks_even_if_its_new_machine_has_dis
 
 def test_machine_hooks_configured_for_one_pool_apply_only_to_that_pool() -> None:
     assert [is_guarded(make_poll(**hooks()), key) for key in (WORKERS_KEY, CP_KEY)] == [True, False]
+
+
+@pytest.mark.parametrize(("departed", "named"), [("w-9", "w-9"), ("", "w-0")])
+def test_soak_time_of_a_scale_down_names_the_machine_that_left(departed: str, named: str) -> None:
+    record = vacant(departed=departed, scale_down=True, available_at=ago(100))
+    assert [each.seen for each in soak_of(soaking(), record)] == [f"{named} left at 11:58:20 UTC"]
+
+
+@pytest.mark.parametrize(("going", "unproven"), [(["w-2"], ["w-1"]), (["w-1", "w-2"], ["w-1"]), (["w-1"], [])])
+def test_soaking_successor_counts_as_unproven_unless_it_goes_alone(going: list[str], unproven: list[str]) -> None:
+    assert unproven_successors(soaking(), [machine(name) for name in going]) == unproven
+
+
+def test_permit_for_the_successor_of_a_complete_replacement_opens_the_next_one_with_its_hook_inputs() -> None:
+    poll = make_poll(records=[succeeded("cp-0", "cp-1")], permits=[permit("cp-1")], **hooks(pool=CP_KEY))
+    (record,) = open_replacements(poll)
+    assert (record.name, record.cause, record.permitted) == ("cp-1", Cause.PERMIT, Departure("cp-1", "node-cp-1"))

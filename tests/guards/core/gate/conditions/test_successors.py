@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.gate.conditions.successors import no_successor, unfinished_control_plane
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.conditions.successors import filled_first, no_successor, not_created, unfinished_control_plane
+from guards.core.gate.machines.removals import Loss, Removal, removals
 from tests.support.core.builders import after
-from tests.support.gate.polls import OLD, cases, machine_set, make_poll, pool_of, sets
+from tests.support.gate.polls import OLD, cases, machine_set, make_poll, permit, pool_of, record, sets
 
 AHEAD = {"w_pool": {"version": "v1.36.0"}}
 UNSUPPORTED = {"cp_pool": None}
@@ -80,3 +80,44 @@ UNFINISHED = {
 @pytest.mark.parametrize(("state", "expected"), **cases(UNFINISHED))
 def test_unfinished_rollout_of_an_unknown_control_plane_kind_is_detected_from_versions_and_counts(state, expected):
     assert_findings(unfinished_control_plane(make_poll(**UNSUPPORTED | state)), expected)
+
+
+def test_remedy_for_a_version_skew_is_a_commit():
+    poll = make_poll(**AHEAD)
+    assert_findings(not_created(poll, pool_of(poll, "w")), [("version-skew", "version of MachineDeployment w in git")])
+
+
+def test_remedy_for_a_missing_machine_set_nudges_the_controller_before_checking_it():
+    poll = make_poll(w=OLD, w_pool={"sets": (machine_set("w-old", 3),)})
+    pool = pool_of(poll, "w")
+    (finding,) = no_successor(poll, pool, removals(poll, pool)[0])
+    nudge, _ = finding.remedies[0].commands
+    assert nudge.startswith("kubectl -n default annotate machinedeployment w ")
+
+
+def vacated(seconds, pool="w"):
+    return {"records": [record(pool, gone_at=after(-seconds))]}
+
+
+REFILLS = {
+    "still-deleting": ({"w": "old+broken old old+deleting"}, True),
+    "just-vacated": (vacated(59), True),
+    "unfilled-for-a-minute": (vacated(60), False),
+    "vacated-in-another-pool": (vacated(59, "cp"), False),
+    "filled": ({"w": "old+broken old old old+deleting"}, False),
+    "new-machine-would-go-first": (vacated(59) | {"w": "old old"}, False),
+    "only-an-empty-machine-at-risk": ({"w": "old+hostless old old+deleting"}, False),
+}
+
+
+@pytest.mark.parametrize(("state", "held"), **cases(REFILLS))
+def test_permit_for_an_unfilled_replica_waits_while_a_refill_could_turn_it_on_a_machine_with_data(state, held):
+    poll = make_poll(**{"w": "old+broken old", "w_pool": sets(3, 0)} | state)
+    unfilled = Removal(permit("w-old", 2), (), Loss.NOTHING)
+    assert_findings(filled_first(poll, pool_of(poll, "w"), unfilled), [("order", "could then take w-1")] * held)
+
+
+def test_control_plane_permit_waits_for_no_refill():
+    poll = make_poll(cp="old+broken old old+deleting")
+    pool = pool_of(poll, "cp")
+    assert list(filled_first(poll, pool, removals(poll, pool)[0])) == []

@@ -1,0 +1,56 @@
+"""What a run reports while a volume holds the next machine (docs/rules.md)."""
+
+import pytest
+
+from guards.core.gate.conditions.volumes import MOST_NAMED, at_stake, volume_waits
+from guards.core.gate.machines.removals import removals
+from guards.core.outcomes import Outcome, Probed, Status
+from guards.shared.preconditions import Probe
+from guards.shared.remedies import Risk
+from tests.support.gate.polls import OBSERVED, OLD, cases, machine_of, make_poll, pool_of
+from tests.support.gate.preconditions import with_results
+
+
+def volume(machine="w-1", status=Status.FAILED, name="data"):
+    return Outcome("local-volume", status, "MachineDeployment w", name, "the cause", machine)
+
+
+def with_volumes(*volumes, **state):
+    poll = make_poll(**{"w": OLD} | state)
+    return with_results(poll, Probed(poll.now, {Probe.LOCAL_VOLUMES: volumes}))
+
+
+def waits(poll):
+    pool = pool_of(poll, "w")
+    return list(volume_waits(poll, pool, removals(poll, pool)[0]))
+
+
+@pytest.mark.parametrize(("state", "expected"), [("broken", True), ("unbooted", False), ("hostless", False)])
+def test_repair_run_sees_no_volume_at_stake_on_an_empty_machine(state, expected):
+    poll = with_volumes(volume(), w=f"old+{state} old old", repair="true", **OBSERVED)
+    assert bool(at_stake(poll, pool_of(poll, "w"), [machine_of(poll, "w-1")])) is expected
+
+
+REASONS = {
+    "next-machine": (volume(), "the cause"),
+    "whole-pool-unknown": (volume("", Status.UNKNOWN), "not checked: the cause"),
+    "rival": (volume("w-2"), "the cause; the controller could pick w-2 instead"),
+}
+
+
+@pytest.mark.parametrize(("found", "reason"), **cases(REASONS))
+def test_wait_gives_the_cause_and_any_other_machine_that_could_go(found, reason):
+    assert [each.reason for each in waits(with_volumes(found, w="old+broken old+broken old"))] == [reason]
+
+
+def test_waiver_is_offered_last_and_as_a_risk_to_data():
+    (wait,) = waits(with_volumes(volume()))
+    assert [each.loss for each in wait.remedies] == [Risk.NOTHING, Risk.DATA]
+
+
+@pytest.mark.parametrize("excess", [1, 2])
+def test_volumes_beyond_the_limit_share_one_wait_with_a_constant_key(excess):
+    volumes = (volume(name=f"data-{number}") for number in range(MOST_NAMED + excess))
+    (rest,) = waits(with_volumes(*volumes))[MOST_NAMED:]
+    assert (rest.rule, rest.key) == ("local-volume", "more")
+    assert rest.reason.startswith(f"{excess} more")
