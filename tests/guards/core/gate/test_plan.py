@@ -2,13 +2,16 @@
 
 import pytest
 
-from guards.core.gate.plan import Turn, current_sets, plan, wanted
+from guards.core.gate.plan import Turn, all_holds, current_sets, is_in_step, plan, wanted
+from guards.core.outcomes import Outcome, Probed, Status
 from guards.core.replacements import Departure
 from guards.core.rollout.rules.outlook import dead_end, has_repairs, has_work
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Finding
+from guards.shared.preconditions import Probe
 from tests.support.core.builders import CP, WORKERS
 from tests.support.gate.polls import OLD, SOAK, cases, machine_set, make_poll, override, permit, record, sets
+from tests.support.gate.preconditions import with_results
 
 BROKEN, DEGRADED = "old+broken old old", "old+degraded old old"
 BOTH = {"w": OLD, "x": OLD}
@@ -165,3 +168,72 @@ def test_usable_permit_for_a_successor_holds_the_next_machine_at_the_poll_that_c
     earlier = {"records": [record("w", "w-1")], "permits": [permit("w-old", 2, revoked=revoked)]}
     poll = make_poll(cp=OLD, w=OLD, canary=SOAK, **earlier)
     assert tuple(each.name for each in wanted(poll, WORKERS)) == allowed
+
+
+HEALTHY_THEN_BROKEN = {
+    "w": "old broken new new",
+    "w_pool": {"sets": (machine_set("w-old", 1), machine_set("w-new", 3, outdated=True), machine_set("w-next", 0))},
+}
+HEALTHY_THEN_UNFILLED = {
+    "w": OLD,
+    "w_pool": {"sets": (machine_set("w-old", 3), machine_set("w-old-too", 1), machine_set("w-new", 0))},
+}
+STALE_MEMBER = {"cp": "stale new new", "scope": "workers"}
+
+
+def test_allowed_removal_holds_a_broken_machine_of_the_same_pool():
+    (turn,) = plan(make_poll(**HEALTHY_THEN_BROKEN))
+    assert ([each.key for each in turn.allowed], turn.hold.text) == (["w-1"], "w-1 goes first")
+
+
+@pytest.mark.parametrize(
+    ("state", "rule", "allowed"), [({"windows": "12:00 1m"}, "no-window", []), ({"cp": OLD}, "order", ["w-old-too"])]
+)
+def test_later_write_gets_no_permit_if_the_controllers_first_one_is_held_for_good(state, rule, allowed):
+    turn = plan(make_poll(**HEALTHY_THEN_UNFILLED, **state))[-1]
+    assert (turn.hold.rule, [each.permit.name for each in turn.allowed]) == (rule, allowed)
+
+
+def without_template(**state):
+    poll = make_poll(preconditions="references", **state)
+    missing = Outcome("missing-template", Status.FAILED, OF_W, "b", "it does not exist", "")
+    return with_results(poll, Probed(poll.now, {Probe.REFERENCES: (missing,)}))
+
+
+def test_failed_precondition_explains_each_removal_that_waits_for_the_controllers():
+    (turn,) = plan(without_template(**HEALTHY_THEN_BROKEN, **STALE_MEMBER))
+    assert turn.hold.rule == "missing-template"
+    assert [(each.pool, each.before) for each in turn.waits] == [(OF_W, "w-1"), (OF_W, "w-2")]
+
+
+@pytest.mark.parametrize(
+    ("state", "rule"), [({"w": OLD} | HOLD, "hold"), ({"w": "old old rebooting"} | STALE_MEMBER, "unknown")]
+)
+def test_failed_precondition_explains_neither_an_operators_hold_nor_one_during_a_replacement(state, rule):
+    (turn,) = plan(without_template(**state))
+    assert (turn.hold.rule, turn.waits) == (rule, ())
+
+
+def test_hold_for_a_deliberate_wait_has_the_key_of_that_wait():
+    (turn,) = plan(make_poll(w=OLD, **SUSPENDED))
+    assert turn.hold.key == "argo"
+
+
+def test_all_holds_of_a_removal_take_only_the_pools_ahead_of_it_into_account():
+    poll = make_poll(**BOTH, canary=SOAK)
+    found = {t.pool.name: [each.rule for each in all_holds(poll, t.pool, t.removals[0])] for t in plan(poll)}
+    assert found == {"w": [], "x": ["budget", "replacement"]}
+
+
+IN_A_REPAIR_RUN = {
+    "empty": ({"w": "old+hostless old old"}, True),
+    "with-data": ({"w": BROKEN}, False),
+    "member-first": ({"cp": BROKEN, "w": "old+hostless old old"}, False),
+}
+
+
+@pytest.mark.parametrize(("state", "expected"), **cases(IN_A_REPAIR_RUN))
+def test_control_plane_step_of_a_repair_run_takes_only_an_empty_worker_and_only_after_the_members(state, expected):
+    poll = make_poll(repair=True, **state)
+    workers = plan(poll)[-1]
+    assert is_in_step(poll, CP, workers.pool, workers.removals[0]) is expected

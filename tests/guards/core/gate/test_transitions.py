@@ -45,6 +45,12 @@ def test_granting_a_permit_also_drops_expired_and_obsolete_permits_from_the_list
     assert times(granted(make_poll(cp="old+leaving old old", w=OLD, permits=before), [CP2])) == expected
 
 
+def test_new_permit_expires_after_85_seconds_only_if_an_expiry_is_asked_for():
+    poll = make_poll(cp=OLD)
+    assert [each.expires_at for each in granted(poll, [CP1])] == [None]
+    assert [each.expires_at for each in granted(poll, [CP1], expiring=True)] == [after(85)]
+
+
 def test_granting_a_permit_based_on_cached_objects_raises_an_assertion_error():
     with pytest.raises(AssertionError, match="fresh lists"):
         granted(make_poll(cp=OLD, whole=False), [CP1])

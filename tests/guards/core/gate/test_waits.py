@@ -7,6 +7,7 @@ import pytest
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.waits import waits, waits_to_close
 from guards.core.replacements import Departure
+from guards.core.rounds import Preparation
 from guards.core.run_state import WorkflowState
 from guards.core.verdict import Wait
 from tests.support.gate.builders import (
@@ -90,3 +91,9 @@ def test_hooks_soak_time_and_health_checks_that_delay_a_removal_are_listed_in_a_
     found = waits(soaking(records=stored, checks={CEPH: FAILING}, **hooks()), WORKER_POOL, removal(W_2, loss=loss))
     assert [each.reason.split()[4] for each in found if each.rule == "hook"] == phases
     assert [each.rule for each in found] == (["hook", "soak"] * pending + ["check", "hook"] if phases else [])
+
+
+def test_check_that_fails_just_after_a_machines_before_hooks_names_them_as_a_possible_cause() -> None:
+    prepared = {"w-2": Preparation(1, "beforeMachine evict", ago(20), ago(1), ended_at=ago(1))}
+    (wait,) = waits(make_poll(checks={CEPH: FAILING}, memory={"preparations": prepared}), WORKER_POOL, removal(W_2))
+    assert "this began with the hooks beforeMachine evict" in wait.seen

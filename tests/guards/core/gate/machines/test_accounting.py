@@ -1,11 +1,25 @@
 """Tests of which permits can still be used, and of how many machines would be unavailable if all of them were used."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.gate.machines import accounting, attribution
 from guards.core.permits import Gate
+from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
-from tests.support.gate.polls import OLD, cases, machine_of, make_poll, override, permit, pool_of, sets, with_gate
+from tests.support.gate.polls import (
+    OLD,
+    cases,
+    machine_of,
+    machine_set,
+    make_poll,
+    override,
+    permit,
+    pool_of,
+    sets,
+    with_gate,
+)
 
 CP1, W2 = permit("cp-1"), permit("w-old", 2)
 SHRUNK = {"w": "old+deleting old old", "w_pool": sets(2, 0, generation=2)}
@@ -120,6 +134,7 @@ GOING = {
     "written-in-both-sets": ({"w": "old old new new", "w_pool": sets(1, 1)}, ["w-1", "w-3"]),
     "unfilled": ({"w": "old old", "w_pool": sets(3, 0)}, []),
     "departed": (SHRUNK, []),
+    "override": ({"w": OLD, "overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ["w-1"]),
     "reverted, but the write may have been admitted": ({"permits": [permit("w-new", 2)]}, ["w-1"]),
     "reverted after an override": ({"overrides": [override("MachineSet", "w-new", generation=1, floor=2)]}, []),
 }
@@ -131,12 +146,24 @@ def test_upcoming_machine_removals_are_predicted_from_permits_and_machine_set_re
     assert [m.name for pool in poll.pools for m in accounting.expected_to_go(poll, pool)] == names
 
 
+def test_override_for_the_current_machine_set_counts_if_a_scale_down_needs_a_permit():
+    poll = make_poll(w_pool={"replicas": 2}, overrides=[override("MachineSet", "w-new", generation=1, floor=2)])
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    assert [m.name for m in accounting.expected_to_go(poll, pool_of(poll, "w"))] == ["w-1"]
+
+
 ACCOUNTS = {
     "named": (CP1, "cp-1", {"cp": "old+leaving old old"}, True),
     "other-machine": (CP1, "cp-2", {}, False),
     "running-update": (CP1, "cp-1", {"cp": "updating old old"}, True),
     "finished-update": (CP1, "cp-1", {"cp": "updated+deleting old old"}, False),
     "set-has-shrunk": (W2, "w-1", SHRUNK, True),
+    "second-set": (
+        W2,
+        "w-1",
+        SHRUNK | {"w_pool": {"sets": (machine_set("w-older", 0), machine_set("w-old", 2, generation=2))}},
+        True,
+    ),
     "updated-worker": (W2, "w-1", SHRUNK | {"w": "old+updated+deleting old old"}, True),
     "unused": (W2, "w-1", SHRUNK | {"w_pool": sets(2, 0)}, False),
     "below-the-floor": (W2, "w-1", SHRUNK | {"w_pool": sets(1, 0, generation=2)}, False),
@@ -175,8 +202,10 @@ UNPERMITTED = {
     "permitted": (SHRUNK | {"cp": "leaving new new", "permits": [CP1, W2]}, []),
     "overridden": ({"cp": "leaving new new", "overrides": [override("Machine", "cp-1")]}, []),
     "open": ({"cp": "leaving new new", "cp_pool": {"exempt": True}}, []),
+    "beside-an-open-pool": ({"w": "deleting new new", "cp_pool": {"exempt": True}}, ["w-1"]),
     "pool-deleted": ({"w": "deleting new new", "w_pool": {"deleting": True}}, []),
     "remediated": ({"cp": "deleting new new", "cp_pool": {"remediating": ("cp-1",)}}, []),
+    "beside-a-remediated-one": ({"cp": "deleting deleting new", "cp_pool": {"remediating": ("cp-1",)}}, ["cp-2"]),
     "worker-scale-down": ({"w": "deleting new new new"}, []),
     "control-plane-scale-down": ({"cp": "deleting new new new"}, ["cp-1"]),
 }

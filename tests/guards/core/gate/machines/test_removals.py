@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.machines.removals import Loss, Removal, loss_of, removals
+from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of, removals
 from guards.shared.strict import HeldPools
 from tests.support.gate.polls import (
     OLD,
@@ -19,6 +19,7 @@ from tests.support.gate.polls import (
     record,
     sets,
     with_gate,
+    with_machine,
 )
 
 LOSSES = {
@@ -136,8 +137,15 @@ HELD = {
     "marked": ("new new new+off+marked", 2, {}, [("w-new", 2, "w-3", Loss.BROKEN)]),
     "current-set-first": ("old new new", 1, {}, [("w-new", 1, "w-2", Loss.SURPLUS)]),
     "old-set-alone": ("old old old+broken", 2, {}, [("w-old", 2, "w-3", Loss.BROKEN)]),
+    "behind-an-empty-set": (
+        "old old old+broken",
+        2,
+        {"sets": (machine_set("w-older", 0), *sets(3, 0)["sets"])},
+        [("w-old", 2, "w-3", Loss.BROKEN)],
+    ),
     "with-the-rollout": (OLD, 2, {}, [("w-old", 1, "w-1 w-2", Loss.HEALTHY)]),
     "on-delete-oldest-first": ("old old new", 2, on_delete(2, 1), [("w-old", 1, "w-1", Loss.SURPLUS)]),
+    "on-delete-current-set-fits": ("old new new", 2, on_delete(1, 2), [("w-old", 0, "w-1", Loss.SURPLUS)]),
     "on-delete-current-set-first": ("old new new", 1, on_delete(1, 2), [("w-new", 1, "w-2", Loss.SURPLUS)]),
 }
 
@@ -150,8 +158,45 @@ def test_held_scale_down_is_predicted_as_the_controllers_first_write(states, rep
     assert [(r.permit.name, r.permit.floor, " ".join(m.name for m in r.machines), r.loss) for r in seen] == expected
 
 
+def test_held_scale_down_that_has_been_written_is_not_predicted_again():
+    poll = make_poll(w="old old old+broken old+broken", w_pool={"replicas": 2} | sets(3, 0))
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools(("w",))))
+    (removal,) = removals(poll, pool_of(poll, "w"))
+    assert removal.permit.floor < 3
+
+
 def test_keys_of_a_removal_and_its_pool_are_those_that_earlier_releases_stored_in_a_wait():
     poll = make_poll(w="old old old")
     pool = pool_of(poll, "w")
     assert pool.reference == "MachineDeployment w"
     assert [each.key for each in removals(poll, pool)] == ["w-1"]
+
+
+DOWN = "broken+unavailable"
+
+
+def test_repair_run_expects_the_write_that_the_controller_asks_for_although_an_older_set_is_degraded():
+    pool = {"sets": (machine_set("w-old", 2), machine_set("w-new", 1, outdated=True), machine_set("w-next", 0))}
+    assert found("w", w=f"old+{DOWN} old {DOWN}", w_pool=pool, repair=True) == [
+        (permit("w-new", 0), "w-3", Loss.BROKEN)
+    ]
+
+
+def test_repair_run_expects_the_old_machine_that_is_down_while_the_controller_asks_for_nothing():
+    pool = {"sets": (machine_set("w-old", 1), machine_set("w-new", 1, outdated=True), machine_set("w-next", 1))}
+    poll = with_machine(make_poll(w=f"old {DOWN} {DOWN}", w_pool=pool, repair=True), "w-3", machine_set="uid-w-next")
+    assert [each.key for each in removals(poll, pool_of(poll, "w"))] == ["w-2"]
+
+
+COULD_GO = {
+    "only-another-marked-one": ("old+marked old+broken old+marked+broken", ["w-1", "w-3"]),
+    "none-for-an-unfilled-replica": ("old+marked+broken old", []),
+}
+
+
+@pytest.mark.parametrize(("states", "names"), **cases(COULD_GO))
+def test_marked_worker_that_is_down_could_go_if_the_write_removes_any_machine(states, names):
+    poll = make_poll(w=states, w_pool=sets(3, 0))
+    pool = pool_of(poll, "w")
+    (removal,) = removals(poll, pool)
+    assert [m.name for m in could_go(poll, pool, removal)] == names

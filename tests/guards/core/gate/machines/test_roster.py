@@ -208,3 +208,10 @@ def test_machine_created_over_30_s_after_another_pools_outdated_machine_counts_a
     age: int, expected: list[Replacement]
 ) -> None:
     assert inferred_in(make_poll(created("cp-1", age), CP_2, CP_3, OLD_2), CP_KEY) == expected
+
+
+@pytest.mark.parametrize(("repair", "names"), [(False, {"w-1", "w-2", "w-3"}), (True, {"w-2", "w-3"})])
+def test_only_a_repair_run_leaves_a_worker_that_never_booted_off_the_roster(repair: bool, names: set[str]) -> None:
+    unbooted = failed("w-1", 660, never_available=True, node_never_ready=True, created_at=ago(700))
+    poll = make_poll(unbooted, W_2, W_3, cluster={"remote_connection_since": LONG_AGO}, repair=repair)
+    assert {group.key: group.roster for group in groups(poll)}[WORKERS_KEY] == names

@@ -310,3 +310,14 @@ def test_poll_with_an_unknown_node_status_is_no_proof_that_a_new_machine_was_nev
 def test_deleting_machine_that_has_lost_its_owner_is_not_recorded_as_gone_while_it_still_exists() -> None:
     orphan = replace(deleting("w-0", ago(8000)), pool="", foreign="has no owner")
     assert only(make_poll(orphan, W_2, W_3, records=[DRAINING])).gone_at is None
+
+
+def test_machine_without_a_host_is_no_successor_in_a_pool_that_is_complete_without_it() -> None:
+    record = only(make_poll(hostless("w-1"), W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[vacant()]))
+    assert (record.successor, record.scale_down) == ("", True)
+
+
+def test_with_after_machine_hooks_a_successor_is_available_only_from_the_poll_that_sees_it() -> None:
+    hooks = '{"": {"afterMachine": ["purge"]}}'
+    poll = make_poll(ready("w-1", 100), W_2, W_3, records=[succeeded("w-0", "w-1")], hooks=hooks)
+    assert only(poll).available_at == NOON

@@ -1,0 +1,72 @@
+"""The commands that the gate prints for the operator, and what each remedy says it can lose."""
+
+import pytest
+
+from guards.core.gate import commands
+from guards.core.model import Reference
+from guards.shared.remedies import Purpose, Risk
+from tests.support.core.builders import NOON
+from tests.support.gate.polls import machine_of, make_poll, pool_of, record
+
+CLUSTER, KUBECTL = "--cluster homelab --cluster-namespace default", "kubectl -n default"
+SKIP = f"capi-rollout gate skip {CLUSTER} --replacement w-0"
+
+
+@pytest.mark.parametrize(("namespace", "flag"), [("", ""), ("argo", ""), ("runs", " -n runs")])
+def test_command_names_the_namespace_of_the_runs_unless_it_is_the_default(namespace, flag):
+    assert commands.cli(make_poll(workflow_namespace=namespace), "explain") == f"capi-rollout explain {CLUSTER}{flag}"
+
+
+def test_explain_is_offered_as_an_explanation_that_loses_nothing():
+    remedy = commands.see_explain(make_poll())
+    assert remedy.command == f"capi-rollout explain {CLUSTER}"
+    assert (remedy.loss, remedy.purpose) == (Risk.NOTHING, Purpose.EXPLAIN)
+
+
+@pytest.mark.parametrize(("name", "risk"), [("cp-1", Risk.QUORUM), ("w-1", Risk.DATA)])
+def test_override_risks_quorum_for_a_member_and_data_for_a_worker(name, risk):
+    poll = make_poll()
+    assert commands.overriding(poll, machine_of(poll, name), "remove it").loss is risk
+
+
+def test_repair_begins_by_describing_that_machine():
+    poll = make_poll()
+    assert commands.repairing(poll, machine_of(poll, "w-1")).command == f"{KUBECTL} describe machine w-1"
+
+
+def test_hold_is_lifted_by_removing_its_annotation():
+    assert commands.lift_hold(make_poll()).command == f"{KUBECTL} annotate cluster homelab capi-rollout/hold-"
+
+
+def test_nudge_annotates_the_pool_with_the_current_time():
+    poll = make_poll()
+    expected = f"{KUBECTL} annotate machinedeployment w capi-rollout/nudge=$(date +%s) --overwrite"
+    assert commands.nudge(poll, pool_of(poll, "w")) == expected
+
+
+def test_object_of_a_provider_is_named_with_its_group():
+    assert commands.resource(Reference("example.org", "MetalMachine", "w-1")) == "metalmachine.example.org w-1"
+
+
+def test_creating_workers_during_an_upgrade_adds_to_the_checks_that_are_skipped_already():
+    poll = make_poll(w_pool={"skipped_checks": ("KubeadmVersionSkew",)})
+    remedy = commands.creating_during_the_upgrade(poll, pool_of(poll, "w"))
+    annotation = "machineset.cluster.x-k8s.io/skip-preflight-checks=KubeadmVersionSkew,ControlPlaneIsStable"
+    assert remedy.command.startswith(f"{KUBECTL} annotate machinedeployment w {annotation} --overwrite")
+    assert remedy.loss is Risk.SAFEGUARDS
+
+
+def test_removing_the_mark_of_connect_deletes_only_that_key_of_the_secret():
+    patch = '{"data":{"default.homelab_connected":null}}'
+    expected = f"kubectl -n runs patch secret capi-rollout-kubeconfigs --type merge -p '{patch}'"
+    assert commands.unmark_connected(make_poll(workflow_namespace="runs")) == expected
+
+
+@pytest.mark.parametrize(("stored", "time"), [([record("w")], "11:30"), ([record("cp")], "12:00")])
+def test_closing_a_record_quotes_its_stored_time_if_it_has_been_stored(stored, time):
+    command = commands.close(make_poll(records=stored), record("w", departed_at=NOON))
+    assert command == f"{SKIP} --since 2026-01-01T{time}:00Z"
+
+
+def test_skipping_hooks_names_the_record_the_machine_and_the_time():
+    assert commands.skip_hooks(make_poll(), record("w"), "w-1") == f"{SKIP} --hooks-of w-1 --since 2026-01-01T11:30:00Z"
