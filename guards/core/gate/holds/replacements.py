@@ -77,7 +77,7 @@ def _about_to_open(request: Request) -> Iterator[Finding]:
     # Every replacement counts against a guarded one, also against one that gets its permit at this poll.
     all_count = any(is_guarded(poll, key_of(pool)) and with_data(earlier) for pool, earlier in request.allowed_ahead)
     if all_count and not is_guarded(poll, key_of(request.pool)):
-        recorded |= {record.name for record in other_replacements(poll, removal.machines)}
+        recorded = {record.name for record in other_replacements(poll, removal.machines)}
     opening = []
     for pool, earlier in request.allowed_ahead:
         if all_count or _either_is_guarded(request, pool):

@@ -71,7 +71,7 @@ def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
     found = []
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
         if is_open(snapshot, pool):
-            continue
+            continue  # its updates need no permit
         for machine in snapshot.machines_in(pool):
             if machine.updating and not any(is_for(permit, machine) for permit in _entries(snapshot)):
                 found.append(machine)

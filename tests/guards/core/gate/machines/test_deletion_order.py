@@ -1,11 +1,13 @@
 """The order in which a MachineSet deletes its machines, and when that order is uncertain."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
+from guards.core.gate.machines import order
 from guards.core.gate.machines.order import in_order, may_precede_a_new_machine, may_swap
-from tests.support.core.builders import NOON
+from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, machine_of, machine_set, make_poll, pool_of, sets, with_machine
 
 IN_PLACE = sets(3, 0, moves=True)
@@ -82,3 +84,22 @@ SWAPS = {
 def test_two_workers_may_swap_places_only_while_rounding_decides_their_order_by_age(order, states, days, expected):
     poll = aged(order, states, days)
     assert may_swap(poll.snapshot, pool_of(poll, "w"), machine_of(poll, "w-1"), machine_of(poll, "w-2")) is expected
+
+
+def test_tie_is_uncertain_even_without_the_tolerance_for_floats(monkeypatch) -> None:
+    monkeypatch.setattr(order, "MARGIN", 0)
+    snapshot = make_poll(w="old+broken old+broken").snapshot
+    pool = snapshot.pools[1]
+    one, other = snapshot.machines_in(pool)
+    assert order.certainly_first(snapshot, pool, [one, other], {one.uid}) == 0
+    assert order.may_precede_a_new_machine(snapshot, pool, one)
+
+
+@pytest.mark.parametrize(("rounding", "expected"), [(0, False), (order.ROUNDING, True)])
+def test_only_rounding_lets_two_workers_of_different_ages_swap(rounding, expected, monkeypatch) -> None:
+    monkeypatch.setattr(order, "ROUNDING", rounding)
+    snapshot = make_poll(w="old old", w_pool={"deletion_order": "Oldest"}).snapshot
+    pool, year = snapshot.pools[1], 365 * 86_400
+    one, other = snapshot.machines_in(pool)
+    one, other = replace(one, created_at=after(-year)), replace(other, created_at=after(-year - 1))
+    assert order.may_swap(snapshot, pool, one, other) is expected
