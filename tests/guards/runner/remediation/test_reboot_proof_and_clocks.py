@@ -90,7 +90,7 @@ def test_missing_talos_answer_does_not_confirm_reboot(why: NoAnswer | None) -> N
 
 @pytest.mark.parametrize("hostname", ["node-w-2", "somebody-else"])
 def test_machine_does_not_count_as_rebooted_if_a_different_host_answers_at_its_address(hostname: str) -> None:
-    """Check that a reboot is not confirmed by the response of another host that has taken over the machine's addresses."""
+    """A reboot is not confirmed by the response of another host that has taken over the machine's addresses."""
     at = after(120)
     told = Answer("10.0.0.1", hostname, "v1.12.4", int(after(60).timestamp()), timedelta(seconds=60), "running")
     poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
