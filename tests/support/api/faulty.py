@@ -174,4 +174,8 @@ def _read(stream: Any) -> Request | None:
     while (line := stream.readline().decode().strip()) != "":
         name, _, value = line.partition(":")
         headers[name.lower()] = value.strip()
-    return Request(first[0], first[1], headers, stream.read(int(headers.get("content-length", 0))))
+    length = int(headers.get("content-length", 0))
+    body = stream.read(length)
+    if len(body) < length:
+        return None  # the client has left before it sent the body
+    return Request(first[0], first[1], headers, body)
