@@ -11,7 +11,7 @@ from guards.core.gate.holds.order import out_of_turn, template_changed
 from guards.core.gate.holds.quorum import quorum
 from guards.core.gate.holds.replacements import open_replacement
 from tests.rollouts.replicated.model import violations
-from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, Departure, Grant, History, State
+from tests.rollouts.replicated.model.facts import Departure, Grant, History, State
 from tests.rollouts.replicated.model.safety import revocation_cutoff
 from tests.support.hooks.argo import ROUNDS_SPIN
 
@@ -62,7 +62,7 @@ def faults_of(history: History, invariant: str) -> list[str]:
 
 def _events(history: History) -> Iterator[tuple[Grant | Departure, float]]:
     for grant in history.grants:
-        yield grant, grant.at - EVIDENCE_AGE
+        yield grant, grant.cutoff
     for departure in history.departures:
         if departure.permit:
             yield departure, revocation_cutoff(history, departure.at)
