@@ -118,22 +118,36 @@ def _replacements(
             continue  # Cluster API creates that worker only after the control plane's upgrade
         if own_is_guarded or _is_guarded(parameters, record.pool):
             count += 1
-    # Between a permitted write and the deletion that follows it, only the record shows that the machine goes.
-    announced = {record.name for record in records if record.departed_at is None}
     successors = {record.successor for record in records}
     for each in snapshot.pools:
-        if own_is_guarded or each is pool or _is_guarded(parameters, pool_key(each.scope, each.name)):
-            recorded = sum(_is_up(machine) and machine.name in announced for machine in snapshot.machines_in(each))
-            # An earlier permit that takes a successor continues that successor's replacement, which is counted above.
-            opening = [p for p in usable if each is pool or successors.isdisjoint(_may_take(snapshot, each, p))]
-            # The other machines of that write still open one each.
-            continuing = successors.intersection(name for p in usable for name in _may_take(snapshot, each, p))
-            going = max(_taken(snapshot, each, opening), _taken(snapshot, each, usable) - len(continuing), recorded)
+        if each is pool:
+            going = max(_taken(snapshot, each, usable), _announced(snapshot, each, records))
             # Where nothing guards the data, a scale-down may take several machines in one write.
-            count += min(going, 1) if each is pool and not own_is_guarded else going
+            count += going if own_is_guarded else min(going, 1)
+        elif own_is_guarded or _is_guarded(parameters, pool_key(each.scope, each.name)):
+            count += max(_opened(snapshot, each, usable, successors), _announced(snapshot, each, records))
     if count > parameters.max_concurrent_unavailable:
         return f"{count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
     return ""
+
+
+def _announced(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
+    """Count the available machines that have a record. Between a permitted write and the deletion, only that shows."""
+    names = {record.name for record in records if record.departed_at is None}
+    return sum(_is_up(machine) and machine.name in names for machine in snapshot.machines_in(pool))
+
+
+def _opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successors: set[str]) -> int:
+    """Count the replacements that these permits would open. A successor's replacement is open already."""
+    candidates: set[str] = set()
+    without_successor = []
+    for permit in usable:
+        if found := successors.intersection(_may_take(snapshot, pool, permit)):
+            candidates |= found
+        else:
+            without_successor.append(permit)
+    # A permit can have more candidates than it takes, and those must not offset the machines of another permit.
+    return max(_taken(snapshot, pool, usable) - len(candidates), _taken(snapshot, pool, without_successor))
 
 
 def _is_guarded(parameters: Parameters, key: str) -> bool:
