@@ -5,11 +5,10 @@ from collections.abc import Iterator, Sequence
 from guards.core.gate.conditions.checks import what_else_is_missing
 from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.conditions.records import retried_records
-from guards.core.gate.machines.accounting import counted, unavailable
+from guards.core.gate.machines.accounting import other_members_permit, unavailable
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Pool
-from guards.core.permits import MACHINE
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import few
@@ -34,6 +33,6 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
     for earlier in allowed:
         yield Finding("retry", f"{earlier} goes first")
     # The permit of a surplus control-plane machine makes no replica unavailable.
-    member_may_go = any(each.kind == MACHINE and each.name != removal.permit.name for each in counted(poll))
+    member_may_go = other_members_permit(poll, removal.permit) is not None
     if member_may_go or sum(unavailable(poll, each, [removal.permit]) for each in poll.snapshot.pools) > 1:
         yield Finding("retry", "an earlier permit may still be used")

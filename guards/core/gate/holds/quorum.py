@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from guards.core.gate.holds.request import Request
-from guards.core.gate.machines.accounting import counted, usable_by
+from guards.core.gate.machines.accounting import other_members_permit
 from guards.core.gate.machines.health import is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
@@ -40,7 +40,5 @@ def quorum(request: Request) -> Iterator[Finding]:
     if provider_objects and not etcd_can_spare_it:
         yield Finding("quorum", few(pool.held_up) or "the provider does not report etcd as healthy")
 
-    for permit in counted(poll):
-        if permit.name != target.name and usable_by(permit, poll.snapshot) is pool:
-            yield Finding("quorum", f"the permit for {permit} may still be used")
-            break
+    if permit := other_members_permit(poll, removal.permit):
+        yield Finding("quorum", f"the permit for {permit} may still be used")
