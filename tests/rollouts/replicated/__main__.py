@@ -41,6 +41,11 @@ def simulate_without(hold: str | None, scenario: Scenario) -> World:
 def show(scenario: Scenario, full_log: bool, without: str | None) -> bool:
     world = simulate_without(without, scenario)
     print(pformat(scenario, width=120), timeline(world, full_log=full_log), sep="\n")
+    if without:
+        failures = _failures_without(without, world)
+        for failure in failures:
+            print(failure)
+        return not failures
     return all(finding.excuse for finding in judge(world.history))
 
 
@@ -66,17 +71,22 @@ def outcome(scenario: Scenario) -> Outcome:
     return line, counts, time.process_time() - began
 
 
-def outcome_without(hold: str, scenario: Scenario) -> Outcome:
+def _failures_without(hold: str, world: World) -> list[str]:
     """Judge only the fault that the missing hold prevents. A run is expected to fail at the second check."""
+    found = faults_of(world.history, hold)
+    if world.history.crash and not is_livelocked(world.history, hold):
+        found.append(world.history.crash)
+    return found
+
+
+def outcome_without(hold: str, scenario: Scenario) -> Outcome:
     began = time.process_time()
-    history = simulate_without(hold, scenario).history
-    found, effects = faults_of(history, hold), set()
-    for run in history.runs:
+    world = simulate_without(hold, scenario)
+    found, effects = _failures_without(hold, world), set()
+    for run in world.history.runs:
         effects |= {f"the second check objects: {name}" for name in invariants_named_by(run.message)}
-    if is_livelocked(history, hold):
+    if is_livelocked(world.history, hold):
         effects.add("the before hooks repeat for ever")
-    elif history.crash:
-        found.append(history.crash)
     line = f"{scenario.seed}: {found[0]}" if found else ""
     return line, {"effect": effects}, time.process_time() - began
 
