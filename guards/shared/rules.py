@@ -60,6 +60,10 @@ class Rule:
     """This hold says nothing about a later run, because it ends by itself or has a remedy of its own."""
     awaits_controllers: bool = False
     """This hold ends without an operator, as soon as the controllers have caught up."""
+    blames_hooks: bool = True
+    """A machine's before hooks may be the cause of this wait, if it begins after them."""
+    has_wait_notice: bool = False
+    """`status` and `explain` show this wait with its remedies once it is urgent or overdue."""
     headline: str = ""
     """The problem in one short sentence."""
     awaits: str = ""
@@ -126,6 +130,7 @@ REFUSALS = {
         "active run waits instead. A paused MachineDeployment is accepted while another pool rolls",
         waits_after_commit=True,  # pausing is itself a change of the spec
         is_transient=True,
+        blames_hooks=False,
     ),
     "hold": Rule(
         "the Cluster has the annotation `capi-rollout/hold: <reason>`",
@@ -134,6 +139,7 @@ REFUSALS = {
         warns=True,
         is_transient=True,
         headline="An operator has put the rollout on hold",
+        blames_hooks=False,
     ),
     "parallel-deployments": Rule(
         "watch mode: more MachineDeployments are outdated and not paused than the budget allows"
@@ -265,13 +271,18 @@ GATE = {
         "the pool is outside this run's scope and stays held", warns=True, headline="The rollout needs another run"
     ),
     "replacement": Rule("a replacement is open; with a soak time or a check, it holds the next machine of every pool"),
-    "suspended": Rule("somebody has suspended the Workflow in Argo", pages=True),
-    "soak": Rule("the last replacement has not been available for the soak time yet", awaits="a soak time to end"),
+    "suspended": Rule("somebody has suspended the Workflow in Argo", pages=True, blames_hooks=False),
+    "soak": Rule(
+        "the last replacement has not been available for the soak time yet",
+        awaits="a soak time to end",
+        blames_hooks=False,
+    ),
     "check": Rule(
         "a health check does not pass, or has not passed for `stableFor` yet",
         headline="A health check holds the rollout",
         awaits="a health check",
         advice="repair what the check reports, and the run continues",
+        has_wait_notice=True,
     ),
     "heartbeat": Rule(
         "after `connect`: a Ready Node's Lease is stale, missing or unreadable; also withholds success",
@@ -282,6 +293,7 @@ GATE = {
         "a machine counts as broken, but no run has seen it down for long enough to rule out a stepped clock",
         is_routine=True,
         awaits="confirmation that a machine stays down",
+        blames_hooks=False,
     ),
     "recovery": Rule(
         "a machine that may hold a last copy is back, but has not been seen available for five minutes yet",
@@ -290,14 +302,20 @@ GATE = {
         awaits="confirmation that a machine stays Ready",
         advice="if the five minutes keep restarting, check the machine's Ready condition, the lastTransitionTime of "
         "each required condition, pauses, and Cluster API's connection to the workload cluster",
+        blames_hooks=False,
+        has_wait_notice=True,
     ),
     "hook": Rule(
         "a hook of yours has not succeeded yet, or has failed",
         headline="A hook holds the rollout",
         awaits="a hook",
         advice="find out why the hook does not finish, or why it has to repeat",
+        blames_hooks=False,
+        has_wait_notice=True,
     ),
-    "approval": Rule("the run is suspended until a person approves the spec", pages=True, awaits="your approval"),
+    "approval": Rule(
+        "the run is suspended until a person approves the spec", pages=True, awaits="your approval", blames_hooks=False
+    ),
     "back-off": Rule("the controller reports no error, and its next retry after a rejected write is not overdue"),
     "unused-permit": Rule(
         "the controller does not use its permit: the message has its error, or the command for its log",
@@ -310,7 +328,7 @@ GATE = {
     "manual-delete": Rule(
         "the provider cannot remove a control-plane machine; the message lists the steps", warns=True
     ),
-    "override": Rule("an operator has opened the gate", warns=True),
+    "override": Rule("an operator has opened the gate", warns=True, blames_hooks=False),
     "unpermitted": Rule("a machine is being removed or updated in place without a permit", warns=True),
     "gate": Rule("the gate is not proven live, or a permit cannot be written; preflight exits with code 3"),
     "new-run": Rule(
@@ -332,6 +350,7 @@ GATE = {
         warns=True,
         pages=True,
         headline="The control plane and the workers wait for each other",
+        has_wait_notice=True,
     ),
     "deadlock": Rule(
         "nothing is in progress that could end a hold; pages within two minutes, and lists the remedies", pages=True
