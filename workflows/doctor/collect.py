@@ -24,7 +24,7 @@ from guards.kube.api.permissions import missing_permissions
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Invalid, KubeError, Malformed
 from guards.kube.fields import items, text
-from guards.kube.permits import enforcement, with_status
+from guards.kube.permits import PolicyProblem, enforcement, with_status
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
@@ -116,24 +116,31 @@ def _listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Obj
     return client.list(kind, namespace, labels, lambda each: {"kind": kind.name} | each)
 
 
+def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
+    reason = enforcement(client, client, gate).no_expiry
+    return PolicyProblem(reason) if reason else None
+
+
 def _prove_gate(client: Client, namespace: str, name: str) -> Proof:
     """Test the gate's admission policy. If it is live, the proof's reason tells why permits do not expire, if so."""
     proof = prove(client, namespace, name)
     if proof.state is not Liveness.LIVE:
         return proof
-    clock = prove(client, namespace, name, lambda _, gate: enforcement(client, client, gate).no_expiry)
+    clock = prove(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
     return Proof(Liveness.LIVE, clock.reason) if clock.state is Liveness.DOWN else proof
 
 
-def _probe_protection(cluster: ManagementCluster, gate: Gate) -> str | None:
+def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
     if gate.missing:
-        return gate.missing
+        return PolicyProblem(gate.missing)
     body = with_status(gate, {"message": protection.PROBE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:
-        return None if protection.PROBE in str(error) else f"the admission policy cannot be evaluated ({error})"
-    return "no admission policy rejected the probe"
+        if protection.PROBE in str(error):
+            return None
+        return PolicyProblem(f"the admission policy cannot be evaluated ({error})")
+    return PolicyProblem("no admission policy rejected the probe")
 
 
 def _answer(ask: Callable[[], T]) -> T | KubeError:

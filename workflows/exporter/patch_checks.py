@@ -12,7 +12,6 @@ from guards.judge.findings import Finding, Level, not_checked, offline
 from guards.judge.rules import judge
 from guards.judge.successor import Means
 from guards.judge.talos.rules import rejected_by_talosctl
-from guards.judge.talos.validation import WITHOUT_TALOSCTL
 from guards.talos import talosctl
 from workflows.exporter.successors import successor_of
 from workflows.site import Cluster, Pool, Site, SiteError
@@ -185,9 +184,10 @@ def _judge(site: Site, pools: Sequence[_Patched], found: _Findings) -> str:
             waivers = (*site.preconditions.waive, *each.cluster.preconditions.waive)
             for rule, finding in judge(successor_of(site, each.cluster, each.pool, each.sources, means)):
                 level, text = offline(rule, finding, waivers)
-                if finding.text == WITHOUT_TALOSCTL:
-                    continue
-                validation = "" if means.talosctl and rule.name == rejected_by_talosctl.__name__ else validation
+                if rule.name == rejected_by_talosctl.__name__:
+                    if means.talosctl is None:
+                        continue  # `validation` says so once for all pools
+                    validation = ""
                 if level is Level.NOT_CHECKED:
                     found.not_checked.append(finding)
                 else:

@@ -8,15 +8,14 @@ from workflows.verify.objects import Object
 from workflows.verify.rules import pools, topology
 from workflows.verify.rules.class_changes import Seen, rolling
 
-NEW_VERSION = "topology.version"
-
 
 def of_class(now: Seen, was: Seen) -> list[Change]:
     """Return how a commit changes the pools that a Cluster gets from its ClusterClass.
 
     Empty if the Cluster has no ClusterClass. Raises Malformed.
     """
-    made = {item.name: item for item, _ in rolling(now, was)} | _pools(now)  # the latter have their strategies
+    edited = {item.name: item for item, _ in rolling(now, was)}
+    made = edited | _pools(now)  # the latter have their strategies
     reasons: dict[str, list[str]] = {}
     for item, why in _rolling(now, was):
         reasons.setdefault(item.name, []).append(why)
@@ -30,6 +29,7 @@ def of_class(now: Seen, was: Seen) -> list[Change]:
             ),
             before=before,
             why=tuple(why),
+            only_topology_version=name not in edited,
         )
         for name, why in reasons.items()
     ]
@@ -52,6 +52,6 @@ def _rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, str]]:
         had = {f"{was.cluster.name}-{pool.text('name')}" for pool in filled}
         for name, item in _pools(now).items():
             if item.adapter or (name in had and not item.is_empty):
-                yield item, f"{NEW_VERSION} {before} → {version}"
+                yield item, f"topology.version {before} → {version}"
     for item, place in rolling(now, was):
         yield item, f"ClusterClass or topology change in {place.path}:{place.line}"

@@ -24,6 +24,8 @@ class Change:
     """The pool's Kubernetes version before the commit."""
     why: tuple[str, ...]
     """A description of each changed field. Only the path is given if the value may be secret."""
+    only_topology_version: bool = False
+    """Only the Cluster's `topology.version` changes, which Cluster API applies to one pool after another."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,6 @@ from guards.talos.versions import minor
 
 MOST_SERVERS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
-WITHOUT_TALOSCTL = "the nested keys and the values of Talos patches, which need talosctl"
 _INSTALLER = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
 _SUBNET = re.compile(r"/cluster/network/(pod|service)Subnets/")
@@ -73,7 +72,7 @@ def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
 
 def _not_asked(successor: Successor, config: Part, rendering: Rendering) -> str:
     if successor.means.talosctl is None:
-        return WITHOUT_TALOSCTL
+        return "the nested keys and the values of Talos patches, which need talosctl"
     if not config.certain or config is successor.pool:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
     if successor.means.unfinished and any(PLACEHOLDER.search(each.text) for each in rendering.patches):

@@ -52,7 +52,8 @@ class Installation:
         until(gate.probe, f"{policy}: capi-rollout gate")
 
     def probe(self) -> str | None:
-        return probe(self.client, read_gate(self.client, self.gate.namespace, "a"))
+        problem = probe(self.client, read_gate(self.client, self.gate.namespace, "a"))
+        return problem.text if problem else None
 
 
 @pytest.fixture(scope="module")

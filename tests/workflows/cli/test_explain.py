@@ -8,14 +8,13 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.kube.permits import LAGGING
+from guards.shared.naming import GATE_LIVE
 from guards.simulator import faults
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.support.cli.guarded import CHECKS, apply, supervise
 from tests.support.simulator import extra_faults, permit_edits
 from tests.support.status.ended import finish
 from tests.support.status.world import RUN, put, run
-from workflows.live.mode import Liveness, Proof
 
 pytestmark = pytest.mark.thorough
 
@@ -176,7 +175,7 @@ def test_policy_that_lags_behind_the_rollout_permit_is_down_only_if_no_run_is_wr
     lab.commit(FIRST)
     supervise(lab, 2)
     lab.person.advance(seconds)
-    monkeypatch.setattr("workflows.live.situation.prove", lambda *_: Proof(Liveness.DOWN, LAGGING))
+    monkeypatch.setattr("guards.kube.permits._rejection", lambda *_: f"{GATE_LIVE}an-earlier-version.")
     assert lab.document("status")["gate"]["state"] == state
 
 

@@ -15,7 +15,7 @@ from guards.kube.access import (
 from guards.kube.argo.applied import applied_values
 from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import describe, label, text, whole
-from guards.kube.permits import OUTDATED, parse_gate
+from guards.kube.permits import parse_gate
 from guards.kube.ports import Object
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import (
@@ -100,7 +100,7 @@ def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     elif proof.state is Liveness.UNVERIFIED:
         check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
         yield unknown(f"{_name(cluster)} could not be probed: {proof.reason}", check)
-    elif proof.reason.endswith(OUTDATED):
+    elif proof.needs_export:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"capi-rollout export && {apply}")
     else:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", _install_permit(facts, cluster))
