@@ -23,6 +23,8 @@ LATE_REVOCATION = LATE_WRITE + timedelta(seconds=6)
 """How long a revocation can take to be stored, and to reach the policy's cache."""
 LATE_REBOOT = timedelta(seconds=90)
 """How long a Machine can still be Ready after an in-place update that reboots its host."""
+SAME_AGE = timedelta(days=380)
+"""The age from which Cluster API's deletion priorities are equal, because they approach a limit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,7 +252,8 @@ def _left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
             if _names(permit, machine_set) and permit.generation == machine_set.generation:
                 floor = min(floor, permit.floor or 0)
         # Among machines of the same rank, assume that those that are up go first.
-        machines = sorted(_members(snapshot, pool, machine_set.uid), key=lambda m: (_rank(pool, m), _is_up(m)))
+        machines = _members(snapshot, pool, machine_set.uid)
+        machines.sort(key=lambda m: (_rank(snapshot, pool, m), _is_up(m)))
         count += sum(_is_up(machine) for machine in machines[:floor])
     return count
 
@@ -263,24 +266,24 @@ def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     if machine_set is None:
         return []
     members = _members(snapshot, pool, machine_set.uid)
-    ranks = sorted(_rank(pool, machine) for machine in members)
+    ranks = sorted(_rank(snapshot, pool, machine) for machine in members)
     # Those beyond the replicas go without this permit. Any machine that ties with one of the rest may go instead.
     going = set(ranks[permit.floor : machine_set.replicas])
-    return [machine.name for machine in members if _is_up(machine) and _rank(pool, machine) in going]
+    return [machine.name for machine in members if _is_up(machine) and _rank(snapshot, pool, machine) in going]
 
 
 def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:
     return [m for m in snapshot.machines_in(pool) if m.machine_set == machine_set and not m.deleting_since]
 
 
-def _rank(pool: Pool, machine: Machine) -> tuple[int, float]:
+def _rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> tuple[int, float]:
     """A MachineSet deletes the machine with the highest rank first (machineset_deletion_order.go, 1.14)."""
     moves = any(each.moves and each.uid == machine.machine_set for each in pool.sets)
     if moves and (machine.updating or not machine.node):
         return -1, 0  # an in-place update passes it over
-    if machine.goes_first:
-        return 2, 0
+    if machine.goes_first:  # these go by name, and no change of health can alter that
+        return 2, sum(other.name > machine.name for other in snapshot.machines_in(pool))
     if machine.failing or machine.updating or not machine.node:
         return 1, 0
-    created = machine.created_at.timestamp()
-    return 0, {"Oldest": -created, "Newest": created}.get(pool.deletion_order, 0)
+    age = min(snapshot.server_time - machine.created_at, SAME_AGE).total_seconds()
+    return 0, {"Oldest": age, "Newest": -age}.get(pool.deletion_order, 0)

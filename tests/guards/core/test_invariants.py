@@ -283,12 +283,13 @@ def test_budget_is_not_needed_for_a_machine_that_is_down_and_marked_for_deletion
 
 @pytest.mark.parametrize(("state", "expected"), [("unmet+marked", set()), ("broken", {"budget"})])
 def test_budget_assumes_that_only_a_marked_machine_goes_before_one_that_is_up_but_unhealthy(state, expected) -> None:
-    poll = with_machine(make_poll(w=f"old old+{state} old", permits=[WORKER]), "w-1", failing=True)
+    poll = with_machine(make_poll(w=f"old old old+{state}", permits=[WORKER]), "w-1", failing=True)
     found = violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
     assert {each.invariant for each in found} == expected
 
 
-def test_budget_is_needed_if_two_machines_are_marked_and_one_is_up() -> None:
+def test_budget_is_needed_if_the_first_marked_machine_by_name_is_up() -> None:
+    assert violated(WORKER, w="old+broken+marked old+marked old") == set()
     assert violated(WORKER, w="old+marked old+broken+marked old") == {"budget"}
 
 
@@ -309,6 +310,15 @@ def test_budget_is_not_needed_for_a_silent_worker_that_goes_first_by_age(order, 
     *others, silent = poll.snapshot.machines
     silent = replace(silent, created_at=silent.created_at - timedelta(days=age))
     found = violations(replace(poll.snapshot, machines=(*others, silent)), poll.parameters, poll.snapshot.gate, WORKER)
+    assert {each.invariant for each in found} == expected
+
+
+@pytest.mark.parametrize(("days", "expected"), [(100, set()), (380, {"budget"})])
+def test_budget_is_needed_once_the_workers_are_too_old_for_an_order_by_age(days, expected) -> None:
+    poll = make_poll(w="old old old+off", w_pool={"deletion_order": "Oldest"}, permits=[WORKER])
+    for older, name in enumerate(["w-1", "w-2", "w-3"]):
+        poll = with_machine(poll, name, created_at=after(0) - timedelta(days=days + older))
+    found = violations(poll.snapshot, poll.parameters, poll.snapshot.gate, WORKER)
     assert {each.invariant for each in found} == expected
 
 
@@ -693,3 +703,15 @@ def test_machine_that_has_just_been_updated_in_place_still_has_a_cost() -> None:
 )
 def test_replacement_counts_a_missing_worker_that_need_not_wait_for_the_upgrade(pool, skipped, expected) -> None:
     assert violated(CP_1, **UPGRADE, x="new new new", **{pool: {"skipped_checks": (skipped,)}}) == expected
+
+
+@pytest.mark.parametrize("guarded", ["control-plane", "workers/w"])
+def test_replacement_counts_another_pools_permit_if_only_one_of_the_pools_is_guarded(guarded: str) -> None:
+    canary = f'{{"{guarded}": {{"soak": "10m"}}}}'
+    assert violated(CP_1, cp=OLD, w=OLD, permits=[WORKER], canary=canary) == {"replacement"}
+
+
+def test_replacement_counts_no_successor_twice_if_another_pool_has_several_permits() -> None:
+    other = {"x": "old+marked old+marked old", "records": [record("x", "x-1"), record("x", "x-2")]}
+    permits = [permit("x-old", 1, revoked=1), OTHER_POOL]
+    assert violated(WORKER, w=OLD, **other, permits=permits, canary=SOAK, maxConcurrentUnavailable=3) == set()

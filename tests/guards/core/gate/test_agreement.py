@@ -18,8 +18,21 @@ from guards.core.poll import Poll
 from guards.parameters import Scope
 from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
-from tests.support.gate.polls import NEW, OLD, SOAK, STATES, machine_set, make_poll, override, permit, record, with_gate
+from tests.support.gate.polls import (
+    NEW,
+    OLD,
+    SOAK,
+    STATES,
+    machine_set,
+    make_poll,
+    override,
+    permit,
+    record,
+    with_gate,
+    with_machine,
+)
 
+DAY = 86_400
 ODD = sorted(STATES.keys() - {"old", "new", "v1.34", "v1.9"}) + ["just-ready", "unavailable"] * 3
 GUARDS = ["", SOAK, '{"workers/x": {"soak": "10m"}}', '{"": {"soak": "1h"}}']
 OVERRIDES = [
@@ -37,10 +50,11 @@ def strict(poll: Poll) -> Poll:
 
 def draw_machines(random: Random, ages: list[str]) -> str:
     machines = []
+    odd, marked = random.choice([(0.15, 0.1), (0.15, 0.1), (0.4, 0.4)])
     for _ in range(random.choice([2, 3, 3, 3, 3, 3, 4, 5])):
         states = [random.choice(ages)]
-        states += [random.choice(ODD)] * (random.random() < 0.15)
-        states += ["marked"] * (random.random() < 0.1)
+        states += [random.choice(ODD)] * (random.random() < odd)
+        states += ["marked"] * (random.random() < marked)
         machines.append("+".join(states))
     return " ".join(machines)
 
@@ -79,7 +93,8 @@ def draw(seed: int) -> Poll:
     )  # fmt: skip
     if random.random() < 0.5:
         poll = strict(poll)
-    machines = tuple(replace(m, created_at=after(-86_400 * random.randint(1, 9))) for m in poll.snapshot.machines)
+    days = random.choice([0, 0, 300, 375, 400])  # at about a year, Cluster API's order by age ends in rounding
+    machines = tuple(replace(m, created_at=after(-DAY * (days + random.randint(1, 9)))) for m in poll.snapshot.machines)
     return replace(poll, snapshot=replace(poll.snapshot, machines=machines))
 
 
@@ -127,4 +142,29 @@ def test_scale_down_does_not_take_a_worker_that_has_just_become_ready_beside_one
 def test_retry_waits_for_the_permit_of_a_surplus_control_plane_machine(revoked, expected) -> None:
     retry = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
     poll = make_poll(cp="new new new new", permits=[permit("cp-1", revoked=revoked)], **retry)
+    assert allowed_names(poll) == expected
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [("hostless", "just-ready", ["cp-1", "w-new"]), ("just-ready", "hostless", ["cp-1"])],
+)
+def test_scale_down_takes_annotated_workers_by_name(first, second, expected) -> None:
+    poll = make_poll(cp=OLD, w=f"new+{first}+marked new+{second}+marked new new")
+    assert allowed_names(strict(poll)) == expected
+
+
+def test_empty_worker_goes_before_an_annotated_surplus_one_beside_an_open_replacement() -> None:
+    soaking = {"cp": "new+just-ready new new", "records": [record("cp", "cp-1")], "canary": '{"": {"soak": "1h"}}'}
+    poll = make_poll(w="new+hostless+marked new+marked new new old", **soaking)
+    assert allowed_names(strict(poll)) == ["w-new"]
+
+
+@pytest.mark.parametrize(("days", "expected"), [(100, []), (380, ["w-old"])])
+@pytest.mark.parametrize("order", ["Oldest", "Newest"])
+def test_retry_goes_by_name_among_workers_of_more_than_a_year(order, days, expected) -> None:
+    retry = {"records": [record("w", "w-1")], "repairMachines": "w-1", "canary": SOAK}
+    poll = make_poll(w=OLD, w_pool={"deletion_order": order}, **retry)
+    for minutes, name in enumerate(["w-2", "w-1", "w-3"]):
+        poll = with_machine(poll, name, created_at=after(-DAY * days - 60 * minutes))
     assert allowed_names(poll) == expected
