@@ -53,7 +53,7 @@ def text(watch: Side, enforce: Side) -> str:
 
 def _lines(watch: Side, enforce: Side) -> Iterator[str]:
     sides, step = (watch, enforce), watch.frames[-1].at / COLUMNS
-    yield from wrap(f"{watch.run.scenario}: {watch.run.summary}", WIDTH)
+    yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", WIDTH)
     yield f"Simulated cluster. Time runs left to right, {lasting(step)} per column: {DOWN} machine down, {UP} Ready."
     yield ""
     yield _row("", ("WATCH MODE", "ENFORCE MODE"))

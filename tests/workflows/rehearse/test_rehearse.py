@@ -202,6 +202,13 @@ def test_compare_flag_shows_that_enforce_mode_takes_fewer_machines_down_than_wat
     assert max(map(len, result.stdout.splitlines())) <= 100
 
 
+@pytest.mark.thorough
+def test_compare_flag_says_that_checks_are_not_simulated(run: Run, folder: Path) -> None:
+    snapshot = written(folder, SNAPSHOT | {"checks": ["ceph"]})
+    result = run("rehearse", "--snapshot", str(snapshot), "--only", "one", "--compare")
+    assert "assuming that the health checks pass at once" in " ".join(result.stdout.split())
+
+
 # -- from the management cluster
 
 
