@@ -43,8 +43,9 @@ def show(scenario: Scenario, full_log: bool, without: str | None) -> bool:
     print(pformat(scenario, width=120), timeline(world, full_log=full_log), sep="\n")
     if without:
         failures = _failures_without(without, world)
-        for failure in failures:
-            print(failure)
+        objections = sum(bool(invariants_named_by(run.message)) for run in world.history.runs)
+        print(f"\nWithout the {without} holds, the second check ended {objections} of {len(world.history.runs)} runs.")
+        print("\n".join(failures) or "The fault that those holds prevent did not occur.")
         return not failures
     return all(finding.excuse for finding in judge(world.history))
 
