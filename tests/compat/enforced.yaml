@@ -10,6 +10,7 @@ backstop: true
 protect: strict
 tryHooks: true
 syncPeriod: 1m
+serviceAccounts: [submitter, guards]
 preconditions:
   references: true
   hosts: true
@@ -26,7 +27,7 @@ hooks:
   afterMachine:
     - {name: purge, with: {grace: 5m}, container: {image: "registry.example.org/purge:1", command: [purge]}}
   afterRollout:
-    - {name: tidy, container: {image: "registry.example.org/tidy:1", command: [tidy]}}
+    - {name: tidy, logInMessage: true, container: {image: "registry.example.org/tidy:1", command: [tidy]}}
 storage:
   - {kind: rook, disks: wiped}
   - {kind: longhorn, disks: kept}
@@ -47,6 +48,7 @@ defaults:
 clusters:
   - name: homelab
     overlay: homelab
+    trigger: false
     storage: [{kind: cloudnativepg, disks: wiped, namespace: db, grace: 2m}]
     checks:
       - name: freeze

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from hera.workflows import Steps, Workflow
 from typer.main import get_command
 from typer.testing import CliRunner
 
@@ -147,8 +148,10 @@ def packaging(checkout: Path) -> Traits:
 
 
 def documented_names(checkout: Path) -> set[str]:
-    """Find the Python names that `workflows` exports, or that the docs and examples import or quote."""
-    names = {f"workflows.{name}" for name in getattr(import_module("workflows"), "__all__", ())}
+    """Find the Python names that the two packages export, or that the docs and examples import or quote."""
+    names = set()
+    for package in ("guards", "workflows"):
+        names.update(f"{package}.{name}" for name in getattr(import_module(package), "__all__", ()))
     for path in (checkout / "README.md", *checkout.glob("docs/*.md"), *checkout.glob("examples/*.py")):
         text = path.read_text()
         names.update(re.findall(r"`((?:guards|workflows)\.[\w.]+)`", text))
@@ -282,12 +285,28 @@ def library(path: Path) -> Traits:
     yield "call hera_workflow_template", f"entrypoint {template.entrypoint}"
 
 
+def own_workflow(path: Path) -> Traits:
+    """Yield what the other steps of a user's Workflow can rely on from `rollout` and `mutex`."""
+    workflows = import_module("workflows")
+    with Workflow(name="own", namespace="argo", entrypoint="all") as own, Steps(name="all"):
+        step = workflows.rollout(path, "homelab", {"scope": "workers"})
+    (template,) = (template for template in own.to_dict()["spec"]["templates"] if template["name"] != "all")
+    yield "call rollout", f"{type(step).__name__} {step.name}"
+    yield "call rollout", f"account {template['serviceAccountName']}"
+    for output in template["outputs"]["parameters"]:
+        yield "call rollout", f"outputs.{output['name']}"
+    for mutex in workflows.mutex(path, "homelab").mutexes:
+        yield "call mutex", f"{mutex.namespace}/{mutex.name}"
+
+
 def enforced_site(config: str, folder: Path) -> Traits:
     """Yield the interface of the exported manifests and the Python API for a config that uses every feature of enforce
     mode.
     """
     yield from exported("export+enforce", config, folder, internals=False)
     yield from library(folder / "rollout.yaml")
+    if "serviceAccounts" in yaml.safe_load(config):  # earlier releases have no rollout steps
+        yield from own_workflow(folder / "rollout.yaml")
 
 
 def describe(checkout: Path, configs: dict[str, str], names: Iterable[str], scratch: Path) -> Interface:

@@ -22,6 +22,7 @@ from guards.storage.steps import Call, system_of
 from tests.guards.storage.longhorn.world import World as Longhorn
 from tests.guards.storage.rook.scripted import Scripted
 from tests.rollouts.repair.outage import Outage
+from tests.rollouts.retry.stalled import ONLY_A_HOOK, reverted
 from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.rollouts.checked import Checked
 from tests.support.rollouts.harness import Cluster
@@ -136,6 +137,22 @@ def last_copy() -> Cluster:
     return world.cluster
 
 
+def retry_offered() -> Cluster:
+    """Simulate a run after a revert, which fails because the `afterMachine` hook still fails on the successor."""
+    world = reverted(**ONLY_A_HOOK)
+    assert world.run().exit
+    return world.cluster
+
+
+def retried() -> Cluster:
+    """Simulate a retry that is stopped once the named successor is leaving, so that two machines' hooks are pending."""
+    world = reverted(**ONLY_A_HOOK)
+    world.on("removal", lambda: world.cluster.runs[-1].stop_soon(1), delay=5)
+    world.run("--machine a-3")
+    assert world.removed == ["a-1", "a-3"]
+    return world.cluster
+
+
 def storage_calls() -> dict[str, Call]:
     """Return a call of the step before a machine for each storage system, on a Node that holds data."""
     longhorn = Longhorn()
@@ -166,7 +183,7 @@ def record(config: Path, folder: Path) -> None:
         "receipts": {kind: _receipt(call) for kind, call in storage_calls().items()},
     }
     scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
-    for scenario in scenarios:
+    for scenario in (*scenarios, retry_offered, retried):
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())
     for name, document in documents.items():

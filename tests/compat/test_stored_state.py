@@ -32,7 +32,7 @@ from workflows.site import Site
 HERE = Path(__file__).parent
 STATES = ("held", "revoked", "suspended")
 LATER, WITH_RECORDS = "2a84f003", (*STATES, "permitted", "hook_pending", "hook_failed")
-WITH_EXPIRY, WITH_FINDINGS = "a48d4e8e", "0559dfb7"
+WITH_EXPIRY, WITH_FINDINGS, WITH_RETRIES = "a48d4e8e", "0559dfb7", "ca08c55c"
 CLUSTER = "3480c0a8-6748-0185-12ed-41124c530a14"
 CP, W = "221ca685-61d4-80b0-9d6b-9f1dafaa31a5", "a24b5351-3d6e-45d0-8aa7-222a388e12c5"
 CP_1 = "ddd8ff84-069c-611d-a65c-4abc33daa86a"
@@ -317,8 +317,9 @@ def test_storage_parameter_keeps_its_entries() -> None:
 @pytest.mark.parametrize(
     ("kind", "copies"), [("rook", "uuid-0"), ("longhorn", "/var/lib/longhorn/"), ("cloudnativepg", "db/pg-2")]
 )
-def test_storage_receipt_still_identifies_the_copies_on_its_machine(kind: str, copies: str) -> None:
-    call, prepared = storage_calls()[kind], stored("receipts", WITH_EXPIRY)[kind]
+@pytest.mark.parametrize("release", [WITH_EXPIRY, WITH_RETRIES])
+def test_storage_receipt_still_identifies_the_copies_on_its_machine(kind: str, copies: str, release: str) -> None:
+    call, prepared = storage_calls()[kind], stored("receipts", release)[kind]
     given = {**call.values, "namespace": "default", "cluster": "homelab", "machine": "w-1", "prepared": prepared}
     receipt = read_receipt(call.entry, given)
     assert values(receipt, "node_uid boot_id") == ("uid", "boot")
