@@ -2,6 +2,8 @@
 
 import pytest
 
+pytestmark = pytest.mark.thorough
+
 TESTS = """
 import pytest
 def test_fast(): pass
@@ -12,15 +14,32 @@ def test_slow(): pass
 @pytest.mark.cluster
 def test_on_a_cluster(): pass
 """
+SLOW_FILE = """
+    import pathlib, pytest
+    pytestmark = [pytest.mark.filterwarnings("error"), pytest.mark.thorough]  # not pytest.mark.cluster
+    pathlib.Path("imported").touch()
+    def test_slow(): pass
+"""
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("processes", ["0", "1"])
-def test_the_summary(processes: str, pytester: pytest.Pytester, pytestconfig: pytest.Config) -> None:
-    paths = f"testpaths = test_the_summary.py\npythonpath = {pytestconfig.rootpath}"
-    pytester.makeini(f"[pytest]\n{paths}\nmarkers =\n thorough\n cluster")
+@pytest.fixture
+def project(pytester, pytestconfig):
+    pytester.makeini(f"[pytest]\ntestpaths = own\npythonpath = {pytestconfig.rootpath}\nmarkers =\n thorough\n cluster")
     pytester.makeconftest('pytest_plugins = ["tests.support.selection"]')
-    pytester.makepyfile(TESTS)
-    result = pytester.runpytest_subprocess("-n", processes)
-    result.stdout.fnmatch_lines(["* 1 *: scripts/test --cluster", "* 1 *: scripts/test --thorough", "* 1 *no helm"])
+    pytester.makepyfile(**{"own/test_mixed": TESTS, "own/test_slow": SLOW_FILE})
+    return pytester
+
+
+@pytest.mark.parametrize("processes", ["0", "1"])
+def test_summary_counts_the_tests_and_the_files_that_did_not_run(project, processes):
+    result = project.runpytest_subprocess("-n", processes)
+    result.stdout.fnmatch_lines(
+        ["* 1 + * 0 *: scripts/test --cluster", "* 1 + * 1 *: scripts/test --thorough", "* 1 *no helm"]
+    )
     assert "1 passed, 1 skipped" in result.outlines[-1]
+    assert not (project.path / "imported").exists()
+
+
+@pytest.mark.parametrize(("argument", "passed"), [("--thorough", 3), ("own/test_slow.py", 1)])
+def test_excluded_file_runs_with_its_switch_or_when_it_is_named(project, argument, passed):
+    assert project.runpytest_subprocess(argument).parseoutcomes()["passed"] == passed

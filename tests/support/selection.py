@@ -1,6 +1,8 @@
 """A pytest plugin that selects tests by the switches of scripts/test, and reports what did not run."""
 
+import re
 from collections import Counter
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -18,6 +20,8 @@ SWITCHES = {
 
 DESELECTED = pytest.StashKey[dict[str, int]]()
 """The stash key for the number of deselected tests per marker."""
+IGNORED = pytest.StashKey[dict[str, str]]()
+"""The stash key for the test files that were not imported, each with the marker that excludes it."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -37,6 +41,22 @@ def pytest_configure(config: pytest.Config) -> None:
         settings.load_profile("quick")
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not import a file whose `pytestmark` excludes all its tests, because every worker would pay for that.
+
+    pytest does not ask about a file that is named on the command line.
+    """
+    if not collection_path.match("test_*.py"):
+        return None
+    assignment = re.search(r"^pytestmark = [^#\n]*", collection_path.read_text(encoding="utf-8"), re.MULTILINE)
+    markers = re.findall(r"pytest\.mark\.(\w+)", assignment[0]) if assignment else []
+    for marker in excluded_markers(config):
+        if marker in markers:
+            config.stash.setdefault(IGNORED, {})[str(collection_path)] = marker
+            return True
+    return None
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     # Cluster scenarios are mostly waited for, so the tests that inspect them come last.
     items.sort(key=lambda item: item.get_closest_marker("plays") is not None)
@@ -50,21 +70,22 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = [item for item in items if item not in left_out]
     config.hook.pytest_deselected(items=[*left_out])
     config.stash[DESELECTED] = dict(Counter(left_out.values()))
-    getattr(config, "workeroutput", {})["deselected"] = config.stash[DESELECTED]
+    getattr(config, "workeroutput", {})["not run"] = config.stash[DESELECTED], config.stash.get(IGNORED, {})
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_testnodedown(node: Any) -> None:
     """Copy the deselection counts from an xdist worker, because only the workers collect tests."""
-    if deselected := getattr(node, "workeroutput", {}).get("deselected"):
-        node.config.stash[DESELECTED] = deselected
+    if not_run := getattr(node, "workeroutput", {}).get("not run"):
+        node.config.stash[DESELECTED], node.config.stash[IGNORED] = not_run
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    lines = [
-        f"{count:>5} {SWITCHES[marker]}; run: scripts/test {'--cluster --deep' if marker == 'deep' else f'--{marker}'}"
-        for marker, count in sorted(config.stash.get(DESELECTED, {}).items())
-    ]
+    tests, files = Counter(config.stash.get(DESELECTED, {})), Counter(config.stash.get(IGNORED, {}).values())
+    lines = ["tests  files"] if tests or files else []
+    for marker in sorted(tests | files):
+        switch = "--cluster --deep" if marker == "deep" else f"--{marker}"
+        lines.append(f"{tests[marker]:>5} + {files[marker]:>4} {SWITCHES[marker]}; run: scripts/test {switch}")
     skipped = Counter(report.longrepr[2] for report in terminalreporter.stats.get("skipped", ()))
     lines += [f"{count:>5} {reason}" for reason, count in skipped.most_common()]
     if skipped:
