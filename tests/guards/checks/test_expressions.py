@@ -82,6 +82,7 @@ def test_cel_expression_with_a_syntax_error_unknown_name_or_wrong_type_is_invali
     assert why_invalid(text)
 
 
+@pytest.mark.thorough
 @given(st.text(st.sampled_from('{}$()"\\\n =aé😀'), min_size=1))
 @example("{{{workflow.name}}} $(HOME) ${x} \\{{")
 def test_encoded_checks_round_trip_and_contain_no_substitution_markers(text: str) -> None:

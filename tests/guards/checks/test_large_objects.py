@@ -13,6 +13,8 @@ from guards.kube.api import answers
 from tests.support.api.faulty import Reply, Request, reply
 from tests.support.checks.sources import Source, listing, volume, volumes
 
+pytestmark = pytest.mark.thorough
+
 KIB, MIB = 1024, 1024 * 1024
 ETCD_LIMIT = 1536 * KIB
 
@@ -48,7 +50,6 @@ def server() -> Iterator[Paginated]:
         yield paginated
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "sizes",
     [[50 * KIB] * 60, [ETCD_LIMIT] * 7, [3 * MIB], [*[100] * 70, 6 * MIB, *[100] * 70]],
@@ -69,14 +70,12 @@ def test_small_objects_are_listed_with_the_maximum_page_size(server: Paginated) 
     assert (server.check().state, server.limits) == (State.PASSING, [50, 50, 50])
 
 
-@pytest.mark.thorough
 def test_list_page_size_shrinks_for_a_large_object_and_grows_back_afterwards(server: Paginated) -> None:
     server.sizes = [3 * MIB, *[100] * 200]
     assert server.check().state is State.PASSING
     assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 50, 50, 50]
 
 
-@pytest.mark.thorough
 def test_list_response_above_the_page_size_limit_is_discarded_without_being_parsed(
     server: Paginated, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -87,7 +86,6 @@ def test_list_response_above_the_page_size_limit_is_discarded_without_being_pars
     assert MIB / 2 < max(parsed) <= 2 * MIB
 
 
-@pytest.mark.thorough
 def test_check_memory_use_does_not_grow_with_the_number_of_listed_objects(source: Source) -> None:
     def page(number: int) -> bytes:
         return listing(volume(f"v{number}") | {"x": "x" * MIB}, token=str(number) if number < 40 else "")
@@ -108,7 +106,6 @@ def test_object_fetched_by_name_may_be_larger_than_the_size_limit_of_a_list_page
     assert source.evaluator(volumes(namespace="storage", name="a"))().state is State.PASSING
 
 
-@pytest.mark.thorough
 def test_check_fails_if_a_single_object_exceeds_the_size_limit(server: Paginated) -> None:
     server.sizes = [100, 8 * MIB]
     outcome = server.check()

@@ -14,6 +14,7 @@ from tests.support.checks.sources import KEY, KUBECONFIGS, TOKEN, Source, b64, l
 from tests.support.talos.pki import Authority
 
 
+@pytest.mark.thorough
 def test_check_passes_only_if_every_object_on_every_page_of_the_list_passes(source: Source) -> None:
     evaluate = source.evaluator(volumes(selector="tier in (a, b)"))
     source.script = [listing(volume("a"), token="next"), listing(volume("b"))]
@@ -29,12 +30,14 @@ def test_check_passes_only_if_every_object_on_every_page_of_the_list_passes(sour
     assert 'storage/b (status.health="rebuilding")' in outcome.seen
 
 
+@pytest.mark.thorough
 def test_named_object_check_passes_if_healthy_and_fails_if_missing(source: Source) -> None:
     source.script = [reply(200, volume("a")), reply(404, {"details": {"name": "a"}})]
     evaluate = source.evaluator(volumes(namespace="storage", name="a"))
     assert [evaluate().state, evaluate().state] == [State.PASSING, State.FAILING]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "script",
     [
@@ -52,6 +55,7 @@ def test_health_check_does_not_pass_if_listing_its_objects_fails_or_finds_none(s
     assert source.evaluator(volumes(expression="true"))().state is not State.PASSING
 
 
+@pytest.mark.thorough
 def test_check_with_allow_empty_passes_on_empty_list_but_fails_on_an_unhealthy_object(source: Source) -> None:
     source.script = [listing(), listing(volume("a")), listing(token="next"), listing(volume("a", "restoring"))]
     evaluate = source.evaluator(volumes(allow_empty=True))

@@ -136,6 +136,7 @@ def test_prometheus_check_fails_if_the_query_response_is_too_large(source: Sourc
     assert (outcome.state, "aggregate" in outcome.seen) == (State.FAILING, True)
 
 
+@pytest.mark.thorough
 def test_x_scope_orgid_header_is_sent_only_if_a_tenant_is_configured(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(401, b"no org id"), reply(200, vector("1"))]
     assert "tenant" in source.evaluator(check)().seen
@@ -155,6 +156,7 @@ ENCODED = "QWxhZGRpbjpvcGVuIHNlc2FtZQ=="
 """The base64 credentials of the Basic authentication example in RFC 7617."""
 
 
+@pytest.mark.thorough
 def test_prometheus_query_uses_basic_authentication_if_the_secret_has_no_bearer_token(
     source: Source, check: PrometheusCheck
 ) -> None:

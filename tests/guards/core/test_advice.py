@@ -44,6 +44,7 @@ def test_a_run_that_is_itself_a_remedy_keeps_its_place() -> None:
     assert remedies_in([Finding("G2", "", remedies=(AGAIN, repair, LOOK))]) == (repair, LOOK, AGAIN)
 
 
+@pytest.mark.thorough
 def test_no_limit_cuts_a_command_or_separates_a_delete_from_its_checks() -> None:
     for limit in range(120, len(FAILED.text.encode()) + 2):
         text = FAILED.text_within(limit)

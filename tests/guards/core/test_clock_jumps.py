@@ -107,6 +107,7 @@ def test_timeout_expires_after_its_real_duration_despite_a_clock_jump(jump: int)
     assert step.see(stuck(900, jump)).last.exit is Exit.TIMED_OUT
 
 
+@pytest.mark.thorough
 @EACH
 def test_single_clock_jump_is_reported_but_does_not_end_the_run(jump: int) -> None:
     verdicts = watch([at(0, 0), *(at(30 * n, jump) for n in range(1, 30))], parameters(), CP)
@@ -143,6 +144,7 @@ def test_repeated_jumps_of_the_api_servers_clock_do_not_prevent_a_run_from_timin
     assert Exit.TIMED_OUT in step.exits
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("drift", [1, -1, 10, -10, 29, -29, 30, -30])
 def test_api_server_clock_drift_of_up_to_thirty_seconds_is_not_reported_as_a_clock_jump(drift: int) -> None:
     verdicts = watch([at(30 * n, drift * (n % 2)) for n in range(40)], parameters(), CP)
@@ -245,6 +247,7 @@ def test_clock_jump_does_not_shorten_how_long_two_control_plane_machines_may_be_
     assert run.last.exit is Exit.REFUSED
 
 
+@pytest.mark.thorough
 def test_clock_counts_as_jumping_until_a_minute_passes_without_a_jump() -> None:
     """API servers with different clocks alternate behind one address; the 40 s between jumps must not count as a stable
     clock.

@@ -180,6 +180,7 @@ def test_a_version_newer_than_the_table_is_reported_and_keeps_what_is_known() ->
     assert levels(kubeadm(newer, {}), RULE) == ""
 
 
+@pytest.mark.thorough
 def test_plan_refuses_the_upgrade_that_keeps_a_flag_and_accepts_the_one_that_drops_it(tmp_path: Path) -> None:
     config = with_kubeadm(API, arguments({"cloud-provider": "external"}))
     before = repository("v1.32.4", config)
@@ -188,6 +189,7 @@ def test_plan_refuses_the_upgrade_that_keeps_a_flag_and_accepts_the_one_that_dro
     assert planned(tmp_path / "patch", before, repository("v1.32.5", config), "removed-flag") == []
 
 
+@pytest.mark.thorough
 def test_plan_reads_the_templates_of_a_cluster_class(tmp_path: Path) -> None:
     def objects(version: str) -> list[dict[str, Any]]:
         return repository(version, joining(arguments(PAUSE)), from_class=True)

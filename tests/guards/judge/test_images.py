@@ -98,6 +98,7 @@ def test_a_kubelet_that_is_not_published_fails_but_an_unreachable_default_regist
     assert server.seen[1].path == "/v2/siderolabs/kubelet/manifests/v1.35.1?ns=ghcr.io"
 
 
+@pytest.mark.thorough
 def test_a_default_registry_that_hangs_leaves_the_named_images_their_time(
     server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -81,6 +81,7 @@ def test_the_first_version_that_needs_the_binding_names_the_provider_that_create
     assert found(replace(machine, bootstrap_kind="TalosConfig"), PROVIDER) == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("others", "expected"),
     [

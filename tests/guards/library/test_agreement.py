@@ -121,6 +121,7 @@ def test_wait_ends_within_a_minute_of_a_run_that_watches_the_same_rollout(name: 
     assert abs(awaited.world.engine.seconds - watched.world.engine.seconds) < 60
 
 
+@pytest.mark.thorough
 def test_rollout_that_the_gate_holds_is_not_settled_and_the_remedy_is_a_run() -> None:
     scene = Scene("healthy", enforce=True)
     result = guards.wait_until_settled(scene.live, timeout="2m")
@@ -142,6 +143,7 @@ def test_replacement_that_a_lost_run_has_left_open_is_not_settled() -> None:
     assert guards.wait_until_settled(live(cluster, values), timeout=0).exit_code == Exit.TIMED_OUT
 
 
+@pytest.mark.thorough
 def test_no_function_writes_although_the_credentials_would_allow_it(monkeypatch: pytest.MonkeyPatch) -> None:
     scene = Scene("healthy", enforce=True)
     for write in ("create", "update", "update_status", "delete"):

@@ -19,6 +19,7 @@ GUARDS = (guards.preflight, guards.within_budget, guards.wait_until_settled)
 ROLLED = {"talos": "control-plane-rolled", "kubeadm": "workers-rolled"}
 
 
+@pytest.mark.thorough
 def test_importing_guards_loads_no_library_and_its_functions_need_no_hera() -> None:
     probe = "import sys, guards; print(*sys.modules); guards.preflight, guards.Cluster; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-c", probe], capture_output=True, text=True, check=True)

@@ -150,6 +150,7 @@ def test_precondition_result_is_unknown_when_workload_cluster_returns_an_error(w
     assert (found.status, TOKEN in found.text) == (Status.UNKNOWN, False)
 
 
+@pytest.mark.thorough
 def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
     workload: Source, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -136,6 +136,7 @@ def test_image_is_looked_up_once_for_all_pools_and_cached_only_if_it_was_found(s
     assert [statuses(objects, kept=kept, at=at) for at in (1, 600, 601)] == [[], [], [FAILED]]
 
 
+@pytest.mark.thorough
 def test_all_image_lookups_of_one_probe_share_a_single_time_limit(
     server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:

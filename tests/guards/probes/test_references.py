@@ -111,6 +111,7 @@ def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_p
     ]
 
 
+@pytest.mark.thorough
 def test_template_references_precondition_has_an_unknown_result_if_the_api_is_unreachable(lab, monkeypatch):
     def refuse(_request):
         raise Unreachable("connection refused")
@@ -158,6 +159,7 @@ SECRETS = WITH_A_KEY | {
 DATA_KEYS = dict.fromkeys(("value", "userData", "metaData", "networkData"), PASSWORD)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
 def test_precondition_fails_if_a_referenced_secret_does_not_exist(lab, pool, refer):
     refer(lab)

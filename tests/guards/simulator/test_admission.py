@@ -53,6 +53,7 @@ def test_gate_override_allows_removals_only_for_the_machine_pool_or_cluster_that
     assert len(removed(world)) == count
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("nudged", "within"), [(True, 10), (False, 600)])
 def test_controller_in_back_off_does_not_use_a_new_permit_until_a_watch_event_or_resync_wakes_it(world, nudged, within):
     world.advance(1800)
@@ -63,6 +64,7 @@ def test_controller_in_back_off_does_not_use_a_new_permit_until_a_watch_event_or
     assert removed(world, within) == ["w-1"]
 
 
+@pytest.mark.thorough
 def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(world):
     world.admission.lag = 30
     permit_edits.patch(world, permits=[{"kind": "Machine", "name": "cp-1", "uid": world.machine("cp-1").uid}])
@@ -87,6 +89,7 @@ def test_simulator_picks_the_worker_to_delete_by_readiness_annotation_and_delete
     assert removed(world) == [victim]
 
 
+@pytest.mark.thorough
 def test_scale_down_during_a_rollout_removes_no_worker_until_the_permit_allows_two_removals(world):
     world.change("w", replicas=2)
     permit_worker(world)

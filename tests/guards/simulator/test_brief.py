@@ -53,6 +53,7 @@ def test_long_successor_name_is_shortened_to_fit_the_table() -> None:
         assert max(map(len, rows)) <= WIDTH
 
 
+@pytest.mark.thorough
 def test_rehearse_table_fits_in_a_terminal_of_sixty_columns() -> None:
     assert max(len(row) for row, _ in table(played("one-by-one").frames[-1], 60)) <= 60
 

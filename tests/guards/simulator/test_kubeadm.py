@@ -36,6 +36,7 @@ def conditions(item: dict) -> dict[str, dict]:
     return {each["type"]: each for each in item["status"].get("v1beta2", item["status"])["conditions"]}
 
 
+@pytest.mark.thorough
 def test_gated_rollout_replaces_one_machine_for_each_permit() -> None:
     world = SimulatedKubeadm()
     recording = Recording(world, "cp")

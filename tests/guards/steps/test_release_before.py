@@ -73,6 +73,7 @@ ROLLED: dict[str, Any] = {
 }
 
 
+@pytest.mark.thorough
 def test_report_step_works_with_the_previous_releases_workflow_template_that_has_no_timeline(tmp_path: Path) -> None:
     assert not any("timeline" in step["outputs"] for step in RECORDED["steps"].values())
     simulation = Simulation()

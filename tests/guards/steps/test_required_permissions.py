@@ -62,6 +62,7 @@ def test_cluster_without_workers_fails_a_workers_only_run_but_not_a_whole_cluste
     assert ("has no MachineDeployment: no workers to wait for" in ending.sentence) is (scope == "all")
 
 
+@pytest.mark.thorough
 def test_preflight_refuses_while_another_run_holds_the_lease() -> None:
     running = Bench()
     running.run()
@@ -99,6 +100,7 @@ def test_only_the_preflight_step_outputs_a_refused_decision_when_an_rbac_permiss
     assert Run(simulation).step("workers").decision is None
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("held_back", "cut_again", "code", "decision"),
     [

@@ -129,6 +129,7 @@ def test_malformed_object_makes_the_step_exit_78_but_an_api_server_outage_takes_
     assert "Cluster default/homelab: metadata.annotations.note is '1'" in ending.sentence
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("minutes", "code"), [(14, Exit.DONE), (16, Exit.UNREACHABLE)])
 def test_management_api_outage_is_tolerated_for_15_minutes(minutes: int, code: Exit) -> None:
     simulation = rolling()

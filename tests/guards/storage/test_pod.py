@@ -125,6 +125,7 @@ def test_call_without_an_entry_names_the_fix(workload):
     assert (code, "capi-rollout export" in message) == (Exit.CONTRACT, True)
 
 
+@pytest.mark.thorough
 def test_trial_lists_what_each_node_would_lose_and_cannot_get_the_other_client(workload):
     workload.system.record = lambda call: {"osd": call.values["node"]} if call.values["node"] != "empty" else {}
     workload.system.describe = lambda record: f"osd-{record['osd']}"

@@ -39,12 +39,14 @@ def test_talos_query_returns_each_machines_hostname_and_version_and_each_etcd_me
     assert [name for name, _ in worker.seen] == ["Hostname", "Version", "SystemStat", "Get"], "no etcd on a worker"
 
 
+@pytest.mark.thorough
 def test_etcd_member_list_request_asks_for_the_machines_own_local_view(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     lab.client().ask([target("cp-1", "127.0.0.1")])
     assert [request.query_local for name, request in machine.seen if name == "EtcdMemberList"] == [True]
 
 
+@pytest.mark.thorough
 def test_query_result_includes_etcd_errors_alarms_and_learners(lab: Lab) -> None:
     machine = lab.machine("cp-1", "127.0.0.1")
     status = talos.EtcdMemberStatus(member_id=0xC1, leader=0, is_learner=True, errors=["etcdserver: no leader"])
@@ -61,6 +63,7 @@ def test_query_result_includes_etcd_errors_alarms_and_learners(lab: Lab) -> None
     assert view == EtcdView(0xC1, 0, True, ("etcdserver: no leader",), told, members)
 
 
+@pytest.mark.thorough
 def test_long_strings_from_a_machine_are_truncated(lab: Lab) -> None:
     """Strings from a machine are truncated because they are untrusted and appear in messages and in the Argo UI."""
     machine = lab.machine("cp-1", "127.0.0.1")
@@ -95,6 +98,7 @@ def test_stage_numbers_map_to_talos_stage_names(lab: Lab, number: int, stage: st
     assert answer.ready is (stage == "running"), "in any other stage its word counts for nothing"
 
 
+@pytest.mark.thorough
 def test_failed_etcd_query_does_not_discard_the_machines_other_answers(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.1").answers["EtcdMemberList"] = GRPCError(Status.UNAVAILABLE, "etcdserver: no leader")
     found = lab.client().ask([target("cp-1", "127.0.0.1")])
@@ -122,6 +126,7 @@ def test_client_tries_a_machines_next_address_if_a_different_machine_answers_at_
     assert [name for name, _ in holder.seen].count("EtcdStatus") == 1, "a stranger is not asked about etcd"
 
 
+@pytest.mark.thorough
 def test_etcd_status_is_discarded_if_a_different_machine_answers_at_all_of_the_targets_addresses(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.2")])

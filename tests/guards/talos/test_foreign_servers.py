@@ -99,6 +99,7 @@ def test_server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreig
     assert answer.why is NoAnswer.FOREIGN, "it neither speaks for the machine nor proves that nobody does"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
 def test_response_from_an_unrelated_server_does_not_make_an_unreachable_machine_count_as_reachable(
     lab: Lab, put: Place, seen: str

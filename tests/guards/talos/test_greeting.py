@@ -90,6 +90,7 @@ async def _refused(address: str, port: int) -> tuple[socket.socket | BaseExcepti
     return await asyncio.gather(_connected(address, port), return_exceptions=True)
 
 
+@pytest.mark.thorough
 def test_http2_authority_is_the_machines_address_and_port() -> None:
     async def made() -> Connection:
         return Connection("10.0.0.1", 50000, ssl.create_default_context(), Limits())

@@ -9,9 +9,10 @@ from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, Cluster, W
 from tests.support.simulator import gaps, lags, permit_edits
 
+pytestmark = pytest.mark.thorough
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("api", ["v1beta2", pytest.param("v1beta1", marks=pytest.mark.thorough)])
+
+@pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
 def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(api):
     cluster = Cluster("cp", "w", api=api)
     for name in ("cp-4", "cp-5", "cp-6", "w-4"):
@@ -23,7 +24,6 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
     assert permit_edits.status(cluster)["run"] == "argo/run-1"
 
 
-@pytest.mark.thorough
 def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_replicas():
     cluster = Cluster("w")
     cluster.run(scope="workers").succeeded()
@@ -48,7 +48,6 @@ def test_used_permit_does_not_become_valid_again_when_its_commit_is_reverted_and
     assert cluster.removed == ["w-1"]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_run_times_out_after_removing_only_one_machine_if_its_replacement_never_becomes_ready(pool):
     cluster = Cluster(pool)
@@ -60,7 +59,6 @@ def test_run_times_out_after_removing_only_one_machine_if_its_replacement_never_
     assert run.sentence[:60] in permit_edits.status(cluster)["message"]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("budget", "pools"), [("1", ["a"]), ("2", ["a", "b"])])
 def test_an_unused_permit_counts_as_an_unavailable_machine(budget, pools):
     cluster = Cluster(*"abc", workers=dict.fromkeys("abc", 2))
@@ -69,7 +67,6 @@ def test_an_unused_permit_counts_as_an_unavailable_machine(budget, pools):
     assert ([grant.pool.name for grant in cluster.grants], cluster.removed) == (pools, [])
 
 
-@pytest.mark.thorough
 def test_the_control_plane_gets_one_permit_whatever_the_budget():
     cluster = Cluster("cp", control_planes=5)
     cluster.plan("cp-6", ready=60)
@@ -77,7 +74,6 @@ def test_the_control_plane_gets_one_permit_whatever_the_budget():
     assert cluster.judge.peak == 1
 
 
-@pytest.mark.thorough
 def test_run_is_refused_if_a_machine_deployment_sets_max_unavailable_to_two():
     """The controller would remove two machines in one write, which no permit may cover."""
     cluster = Cluster(workers={"w": 4})
@@ -88,7 +84,6 @@ def test_run_is_refused_if_a_machine_deployment_sets_max_unavailable_to_two():
     assert "maxUnavailable" in run.sentence
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("budget_scope", "removed"), [("scope", CP), ("cluster", ["cp-1"])])
 def test_down_worker_blocks_the_control_plane_rollout_only_if_both_share_one_unavailability_budget(
     budget_scope, removed
@@ -117,7 +112,6 @@ DOUBTS = {
 }
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(doubt, pool):
@@ -130,7 +124,6 @@ def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(d
     assert len(cluster.grants) == 1
 
 
-@pytest.mark.thorough
 def test_unhealthy_etcd_blocks_the_control_plane_rollout_although_all_machines_are_ready():
     cluster = Cluster("cp")
     cluster.once(lambda: (m := cluster.machine("cp-4")) and m.ready(), lambda: etcd_faults.stop_etcd(cluster, "cp-3"))
@@ -138,7 +131,6 @@ def test_unhealthy_etcd_blocks_the_control_plane_rollout_although_all_machines_a
     assert len(cluster.grants) == 1
 
 
-@pytest.mark.thorough
 def test_ready_machine_annotated_as_leaving_etcd_blocks_further_permits_until_it_is_deleted():
     cluster = Cluster("cp")
     cluster.machine("cp-1").delete_fails = True
@@ -149,7 +141,6 @@ def test_ready_machine_annotated_as_leaving_etcd_blocks_further_permits_until_it
     assert {grant.entry["name"] for grant in cluster.grants} == {"cp-1"}
 
 
-@pytest.mark.thorough
 def test_run_times_out_if_a_machine_left_etcd_but_was_not_deleted_even_after_the_commit_is_reverted():
     cluster = Cluster("cp", "w")
     cluster.machine("cp-1").delete_fails = True
@@ -159,7 +150,6 @@ def test_run_times_out_if_a_machine_left_etcd_but_was_not_deleted_even_after_the
     assert "cp-1" in run.sentence
 
 
-@pytest.mark.thorough
 def test_rollout_completes_if_the_provider_fails_to_delete_a_machine_at_first_and_later_succeeds():
     cluster = Cluster("cp")
     cluster.machine("cp-1").delete_fails = True
@@ -169,7 +159,6 @@ def test_rollout_completes_if_the_provider_fails_to_delete_a_machine_at_first_an
     assert not run.logged("unpermitted")
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_next_permit_is_granted_five_seconds_after_the_replacement_becomes_ready(pool):
     cluster = Cluster(pool)
@@ -179,7 +168,6 @@ def test_next_permit_is_granted_five_seconds_after_the_replacement_becomes_ready
         assert int(ready) + 5 <= grant.at <= ready + 7
 
 
-@pytest.mark.thorough
 def test_next_machine_deployment_waits_for_the_min_ready_seconds_of_the_previous_one():
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.change("a", min_ready=90)

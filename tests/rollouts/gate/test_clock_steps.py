@@ -10,6 +10,8 @@ from guards.simulator import faults
 from tests.support.rollouts.harness import Cluster, pages
 from tests.support.simulator import clocks, extra_faults
 
+pytestmark = pytest.mark.thorough
+
 HOUR = 3600
 CLOSED = "sat 22:00 6h"
 SOAK = {"canary": json.dumps({"": {"soak": "1h"}}), "scope": "workers"}

@@ -154,6 +154,7 @@ def test_rollout_survives_an_outage_of_the_management_cluster_api():
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
 
+@pytest.mark.thorough
 def test_budget_violation_in_enforce_mode_suggests_the_explain_command_instead_of_pausing():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", faults.not_ready, cluster, "cp-3")

@@ -12,6 +12,8 @@ from tests.support.driver import Killed
 from tests.support.rollouts.harness import Cluster, Run
 from tests.support.simulator import extra_faults, gaps
 
+pytestmark = pytest.mark.thorough
+
 
 @pytest.fixture
 def cluster():
@@ -21,21 +23,18 @@ def cluster():
     return cluster
 
 
-@pytest.mark.thorough
 def test_run_logs_a_command_that_forces_a_retry_while_it_waits_for_a_controller_in_back_off(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
     assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
 
 
-@pytest.mark.thorough
 def test_run_succeeds_even_if_a_controller_backs_off_for_longer_than_the_configured_sync_period(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m", syncPeriod="1s")
     run.succeeded()
     assert "the cause is unknown" in run.logged("unused-permit")
 
 
-@pytest.mark.thorough
 def test_run_times_out_if_the_controller_never_uses_its_permit(cluster):
     cluster.pool("a").retry_at = NEVER
     assert cluster.run(scope="workers", workersTimeout="2m").exit == 4
@@ -54,7 +53,6 @@ REASONS = {
 }
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("reason", REASONS)
 def test_unused_permit_is_revoked_within_seconds_of_a_machine_failure_a_pause_or_a_new_commit(cluster, reason):
     cluster.after(60, REASONS[reason], cluster)
@@ -62,7 +60,6 @@ def test_unused_permit_is_revoked_within_seconds_of_a_machine_failure_a_pause_or
     assert 60 <= cluster.grants[0].ended - cluster.grants[0].at <= 63
 
 
-@pytest.mark.thorough
 def test_permit_is_revoked_during_a_workload_api_outage(cluster):
     cluster.after(10, faults.cut_workload, cluster)
     cluster.run(500, scope="workers")
@@ -70,7 +67,6 @@ def test_permit_is_revoked_during_a_workload_api_outage(cluster):
     assert grant.ended - grant.at <= 10 + faults.PROBE_GRACE + 3
 
 
-@pytest.mark.thorough
 def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_record(cluster):
     recorded = []
 
@@ -88,7 +84,6 @@ def test_every_write_that_grants_a_permit_also_stores_the_machines_replacement_r
     assert recorded == [["a-1"]] * len(recorded) != []
 
 
-@pytest.mark.thorough
 def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluster):
     first = cluster.run(10, scope="workers")
     first.fail_pod()
@@ -100,7 +95,6 @@ def test_revoked_permit_counts_against_the_budget_during_the_grace_period(cluste
     assert following.at - revoked.ended >= 79
 
 
-@pytest.mark.thorough
 def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_after_its_revocation(cluster):
     cluster.after(59, setattr, cluster.admission, "lag", 20)
     cluster.after(60, faults.not_ready, cluster, "c-1")
@@ -112,7 +106,6 @@ def test_rollout_stays_within_the_budget_if_a_controller_uses_a_permit_just_afte
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
 
-@pytest.mark.thorough
 def test_step_that_times_out_revokes_its_permit_itself_before_the_exit_handler_runs(cluster):
     cluster.pool("a").retry_at = NEVER
     assert Run(cluster, scope="workers").step("workers").exit == 4
@@ -143,7 +136,6 @@ def test_exit_handler_revokes_the_permit_of_a_killed_step(cluster, failures):
     assert cluster.removed == []
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("order", ["a,b", "b,a"])
 def test_next_run_takes_over_the_rollout_safely_after_the_running_workflow_is_deleted(cluster, order):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
@@ -154,7 +146,6 @@ def test_next_run_takes_over_the_rollout_safely_after_the_running_workflow_is_de
     assert (cluster.judge.peak, run.logged("unpermitted")) == (1, "")
 
 
-@pytest.mark.thorough
 def test_next_run_revokes_a_leftover_worker_permit_if_the_control_plane_must_go_first(cluster):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
     cluster.commit("cp")
@@ -163,7 +154,6 @@ def test_next_run_revokes_a_leftover_worker_permit_if_the_control_plane_must_go_
     assert cluster.removed == ["cp-1"]
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("outcome", ["converged", "refused"])
 def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(cluster, outcome):
     cluster.drop_workflow(cluster.run(10, scope="workers").name)
@@ -179,7 +169,6 @@ def test_run_that_ends_in_preflight_revokes_a_permit_left_by_an_earlier_run(clus
     assert cluster.removed == []
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced(pool):
     cluster = Cluster(pool)
@@ -191,7 +180,6 @@ def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced
     cluster.run().succeeded()
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("waiting_for", ["controller", "node", "admission-cache", "bystander"])
 def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_a_permit(cluster, waiting_for):
     if waiting_for in ("node", "admission-cache"):
@@ -209,7 +197,6 @@ def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_
     assert (counts[1] - counts[0]) / 8 <= (19 if waiting_for == "controller" else 15)
 
 
-@pytest.mark.thorough
 @pytest.mark.usefixtures("watched_failures")
 def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
     cluster = Cluster("cp", "w")
@@ -222,7 +209,6 @@ def test_permit_for_a_broken_machine_is_revoked_when_it_recovers():
     assert grant.ended <= 1810 + 61
 
 
-@pytest.mark.thorough
 @pytest.mark.usefixtures("watched_failures")
 def test_healthy_worker_annotated_for_deletion_is_not_removed_under_the_permit_of_a_broken_worker():
     cluster = Cluster("w")
@@ -233,7 +219,6 @@ def test_healthy_worker_annotated_for_deletion_is_not_removed_under_the_permit_o
     assert (len(cluster.grants), cluster.removed) == (1, [])
 
 
-@pytest.mark.thorough
 def test_scale_down_permit_is_revoked_when_the_pool_is_scaled_back_up():
     cluster = Cluster("w", workers={"w": 5})
     cluster.scale("w", 3)
@@ -244,7 +229,6 @@ def test_scale_down_permit_is_revoked_when_the_pool_is_scaled_back_up():
     assert cluster.grants[0].ended <= 1810 + 61
 
 
-@pytest.mark.thorough
 def test_pod_restart_does_not_extend_how_long_the_run_waits_for_a_controller_to_use_its_permit(cluster):
     def kill():
         raise Killed
@@ -254,7 +238,6 @@ def test_pod_restart_does_not_extend_how_long_the_run_waits_for_a_controller_to_
     assert cluster.run(21 * 60, scope="workers", workersTimeout="2m").exit == 4
 
 
-@pytest.mark.thorough
 def test_permit_is_revoked_promptly_even_if_another_machine_is_updated_every_second(cluster):
     """Watch events of an unrelated Machine use up the run's API rate limit; the permit must still
     be revoked promptly.

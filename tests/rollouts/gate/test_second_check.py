@@ -64,6 +64,7 @@ def roll_out(invariant: str) -> tuple[Run, list[str]]:
     return run, list(dict.fromkeys(name for grant in cluster.grants for name in grant.machines))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("invariant", HOLDS)
 def test_hold_withholds_the_unsafe_permit_before_the_second_check_sees_it(invariant) -> None:
     run, permitted = roll_out(invariant)
@@ -72,6 +73,7 @@ def test_hold_withholds_the_unsafe_permit_before_the_second_check_sees_it(invari
     assert "[invariant]" not in run.log
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("invariant", HOLDS)
 def test_second_check_withholds_the_unsafe_permit_and_fails_the_run_if_the_hold_is_missing(invariant, monkeypatch):
     remove_hold(monkeypatch, invariant)
@@ -83,6 +85,7 @@ def test_second_check_withholds_the_unsafe_permit_and_fails_the_run_if_the_hold_
     assert run.cluster.unrevoked == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("invariant", HOLDS)
 def test_unsafe_permit_is_written_if_both_the_hold_and_the_second_check_are_missing(invariant, monkeypatch) -> None:
     remove_hold(monkeypatch, invariant)

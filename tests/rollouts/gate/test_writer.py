@@ -60,6 +60,7 @@ def test_pod_grants_no_permit_once_its_lease_is_lost_or_its_workflow_is_no_longe
     assert len(cluster.grants) == 1
 
 
+@pytest.mark.thorough
 def test_second_run_is_refused_and_leaves_the_first_runs_permit_unchanged():
     cluster = Cluster("w")
     cluster.back_off()
@@ -82,6 +83,7 @@ def test_exiting_pod_does_not_overwrite_the_rollout_permit_if_another_run_has_ta
     assert cluster.unrevoked
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("fence", ["lease-taken", "lease-deleted"])
 def test_a_run_that_lost_the_lease_revokes_its_own_permit(fence):
     cluster = Cluster("w")
@@ -149,6 +151,7 @@ def test_run_relists_objects_before_granting_a_permit_and_sees_changes_that_watc
     assert len(cluster.grants) == 1
 
 
+@pytest.mark.thorough
 def test_no_permit_is_granted_after_a_management_cluster_restore():
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", setattr, cluster, "restored", "Machines went back to resourceVersion 7")

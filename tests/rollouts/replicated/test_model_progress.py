@@ -10,6 +10,7 @@ from tests.rollouts.replicated.model.facts import Interval, Notice
 from tests.rollouts.replicated.model.progress import DAY, HOUR
 
 
+@pytest.mark.thorough
 def test_safety_model_imports_nothing_outside_its_own_package_except_the_standard_library() -> None:
     files = (Path(__file__).parent / "model").glob("*.py")
     nodes = [node for file in files for node in ast.walk(ast.parse(file.read_text()))]

@@ -31,6 +31,7 @@ def test_kind_readme_applies_the_crd_file_that_the_export_command_writes(tmp_pat
     assert f"crd/{read((tmp_path / file).read_text())['metadata']['name']}" in page
 
 
+@pytest.mark.thorough
 def test_example_kustomization_lists_only_folders_that_the_export_command_creates(tmp_path: Path) -> None:
     shutil.copy(SITE / "kustomization.yaml", tmp_path)
     export(load(SITE / "rollout.yaml"), tmp_path)

@@ -10,6 +10,8 @@ from tests.support.cli.enforced import FIRST, Enforced, commands_in
 from tests.support.simulator import permit_edits
 from tests.support.status.ended import finish
 
+pytestmark = pytest.mark.thorough
+
 
 def printed(lab: Enforced) -> str:
     return "\n".join(commands_in(lab.cli("explain").stdout))

@@ -47,6 +47,7 @@ def test_a_command_without_a_config_file_suggests_init(command: str) -> None:
     assert (result.exit_code, "Next: capi-rollout init" in result.stderr) == (2, True)
 
 
+@pytest.mark.thorough
 def test_init_without_a_kubeconfig_suggests_an_offline_command_that_works(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

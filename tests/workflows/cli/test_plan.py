@@ -14,6 +14,8 @@ from tests.support.status.world import world
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, written
 from workflows.cli import app
 
+pytestmark = pytest.mark.thorough
+
 Type = Callable[..., Result]
 
 
@@ -40,14 +42,12 @@ def edited(folder: Path) -> Path:
     return written(folder, {"lab/all.yaml": before + name + after.replace("v1.35.0", "v1.35.1", 1)})
 
 
-@pytest.mark.thorough
 def test_plan_reports_up_to_date_cluster_as_converged(on: Type) -> None:
     result = on()
     assert (result.exit_code, result.stdout.splitlines()[0]) == (0, "default/homelab   v1.35.0"), result.stderr
     assert json.loads(on("-o", "json").stdout)["decision"] == "converged"
 
 
-@pytest.mark.thorough
 def test_plan_from_git_lists_changes_without_contacting_cluster(on: Type, cluster: Cluster, edited: Path) -> None:
     result = on("--git", "HEAD")
     assert result.exit_code == 0, result.stderr
@@ -57,13 +57,11 @@ def test_plan_from_git_lists_changes_without_contacting_cluster(on: Type, cluste
     assert cluster.seen == []
 
 
-@pytest.mark.thorough
 def test_plan_from_git_lists_machine_names_when_a_kubeconfig_context_is_given(on: Type, edited: Path) -> None:
     result = on("--git", "HEAD", "--context", "mgmt", "-o", "name")
     assert (result.exit_code, result.stdout.split()) == (0, [f"homelab-workers-{n}" for n in (1, 2, 3)]), result.stderr
 
 
-@pytest.mark.thorough
 def test_plan_predicts_that_the_run_will_refuse_a_commit_that_sets_max_surge_to_1(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     written(edited, {"lab/all.yaml": text.replace('maxSurge: "0%"', "maxSurge: 1")})
@@ -72,7 +70,6 @@ def test_plan_predicts_that_the_run_will_refuse_a_commit_that_sets_max_surge_to_
     assert "anyway" not in result.stdout
 
 
-@pytest.mark.thorough
 def test_plan_warns_about_changed_pool_missing_from_live_cluster(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     before, name, after = text.partition("name: homelab-storage\n")
@@ -91,7 +88,6 @@ def test_markdown_plan_lists_pools_and_findings_for_pull_request(on: Type, edite
     assert "- ✖ lab/all.yaml:" in result.stdout
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("commits", "code", "said"),
     [
@@ -108,7 +104,6 @@ def test_plan_command_exits_2_if_the_git_range_names_an_unknown_commit(
     assert code or "HEAD..: no machine is replaced" in result.stdout
 
 
-@pytest.mark.thorough
 def test_plan_from_git_exits_2_with_a_hint_if_the_repository_has_no_machine_pools(on: Type, folder: Path) -> None:
     committed(folder)
     result = on("--git", "HEAD")

@@ -114,6 +114,7 @@ def test_ctrl_c_during_first_output_exits_with_code_130(ended: Run, monkeypatch:
     assert ended(line)[0] == 130
 
 
+@pytest.mark.thorough
 def test_ctrl_c_during_imports_exits_silently_with_code_130(tmp_path: Path) -> None:
     (tmp_path / "typer.py").write_text("raise KeyboardInterrupt\n")
     environment = os.environ | {"PYTHONPATH": f"{tmp_path}:{ROOT}"}
@@ -168,6 +169,7 @@ def test_export_into_an_unwritable_directory_fails(ended: Run, folder: Path) -> 
     assert (code, "cannot be written" in said, "Next: ls -ld overlay;" in said) == (3, True, True)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("line", ["submit", "submit --dry-run server"])
 def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: str) -> None:
     refused = status(401, "Unauthorized")
@@ -178,6 +180,7 @@ def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: 
     assert "Next: kubectl --context mgmt auth whoami" in said
 
 
+@pytest.mark.thorough
 def test_submit_reports_http_401_as_refused_or_expired_credentials_and_not_as_an_rbac_error(
     ended: Run, api: FakeApi
 ) -> None:

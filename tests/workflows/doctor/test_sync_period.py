@@ -50,6 +50,7 @@ def configure(folder: Path, period: str) -> Path:
     return site
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("args", "seconds"),
     [
@@ -69,6 +70,7 @@ def test_sync_period_flag_is_parsed_like_the_controller_does(
     assert detect([core], ["talos"]) == (seconds and timedelta(seconds=seconds))
 
 
+@pytest.mark.thorough
 def test_sync_period_detection_ignores_the_kubeadm_controller_if_no_cluster_uses_kubeadm(cluster: Installation) -> None:
     core = cluster.the("Deployment", CORE)
     kubeadm = copy.deepcopy(core)

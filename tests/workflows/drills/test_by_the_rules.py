@@ -101,6 +101,7 @@ def main(template: Any) -> Any:
     return template.get("script") or template["container"]
 
 
+@pytest.mark.thorough
 def test_no_account_of_a_drill_writes_more_than_its_result(objects: list[Any]) -> None:
     accounts = {spec(objects, DRILL)["serviceAccountName"]}
     accounts |= {each.get("serviceAccountName") for each in tried(objects, DRILL).values()}

@@ -70,6 +70,7 @@ def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitop
     )
 
 
+@pytest.mark.thorough
 def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitops: Path, repository: Path) -> None:
     (todo,) = [todo for todo in export(site, gitops).todos if todo.path.parent.name == "argo-workflows"]
 
@@ -108,6 +109,7 @@ def test_export_reports_kustomization_entries_for_deleted_files(watch_site: Site
     assert 'not there:\nresources:\n- "./sensor-capi-rollout.yaml"\n' in told[0].text()
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("name", ["kustomization.yml", "Kustomization"])
 def test_user_kustomization_with_alternative_file_name_is_recognized(name: str, site: Site, gitops: Path) -> None:
     """`export` must not add a kustomization.yaml beside the user's file, because kustomize rejects

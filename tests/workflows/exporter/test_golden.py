@@ -30,6 +30,7 @@ YOURS = (
 """Files that the user writes and that export does not touch."""
 
 
+@pytest.mark.thorough
 def test_committed_overlay_matches_a_fresh_export(site: Site, repository: Path) -> None:
     exported = export(site, repository, check=True)
 
@@ -39,6 +40,7 @@ def test_committed_overlay_matches_a_fresh_export(site: Site, repository: Path) 
     assert committed - {Path(path) for path in exported.files} == {Path("overlay/management") / name for name in YOURS}
 
 
+@pytest.mark.thorough
 def test_export_produces_workflow_template_trigger_and_pool_manifests_at_expected_paths(site: Site) -> None:
     assert {f"overlay/management/{name}" for name in RUNBOOK_FILES} <= {str(path) for path in rendered(site)}
 
@@ -50,6 +52,7 @@ def test_generated_documentation_tables_are_up_to_date(repository: Path, name: s
     assert committed == reference.PAGES[name](committed), "stale: run `python -m workflows.reference`"
 
 
+@pytest.mark.thorough
 def test_second_export_of_same_config_changes_nothing(site: Site, tmp_path: Path) -> None:
     first = export(site, tmp_path)
     second = export(site, tmp_path)
@@ -74,6 +77,7 @@ def test_export_check_mode_reports_a_one_byte_difference_and_writes_nothing(site
     assert target.read_text().endswith("\n\n")
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("check", [True, False])
 def test_export_fails_without_writing_if_it_would_overwrite_a_hand_written_file(
     site: Site, tmp_path: Path, check: bool

@@ -12,6 +12,8 @@ from workflows.verify.files import Worktree
 from workflows.verify.sources import Sources
 from workflows.verify.tree import Tree, load
 
+pytestmark = pytest.mark.thorough
+
 
 @pytest.fixture
 def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
@@ -25,7 +27,6 @@ def tree(repository: Path, tmp_path: Path) -> Callable[[str], Tree]:
     return write
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_install_example_applies_every_folder_and_passes_verify(example: str, tree: Callable[[str], Tree]) -> None:
     built = tree(example)

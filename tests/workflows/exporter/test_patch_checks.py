@@ -154,6 +154,7 @@ def test_talos_patches_are_validated_only_for_pools_being_exported(tmp_path: Pat
     assert refused(site.model_copy(update={"clusters": (site.clusters[0].model_copy(update={"overlay": None}),)})) == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("program", [None, "#!/bin/sh\nexit 1\n", "no program"])
 def test_export_reports_skipped_validation_if_talosctl_is_missing_or_broken(
     program: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -50,6 +50,7 @@ def edit(path: Path, old: str, new: str) -> None:
     path.write_text(path.read_text().replace(old, new))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("empty", [False, True], ids=["in place", "empty folder"])
 @pytest.mark.parametrize("case", ["text", "harmless"])
 def test_unchanged_config_exports_same_objects_as_earlier_release(case: str, empty: bool, tmp_path: Path) -> None:
@@ -91,6 +92,7 @@ def test_export_rejects_ambiguous_unquoted_patch_values_even_if_the_output_folde
     assert not (tmp_path / "overlay").exists()
 
 
+@pytest.mark.thorough
 def test_applying_the_suggested_fix_for_ambiguous_patch_values_leaves_the_exported_objects_unchanged(
     tmp_path: Path,
 ) -> None:
@@ -103,6 +105,7 @@ def test_applying_the_suggested_fix_for_ambiguous_patch_values_leaves_the_export
     assert objects(tmp_path) == before
 
 
+@pytest.mark.thorough
 def test_quoted_values_in_talos_patches_are_exported_verbatim(tmp_path: Path) -> None:
     restored(tmp_path, "values")
     for typed in ("off", "007", "2.20"):
@@ -112,6 +115,7 @@ def test_quoted_values_in_talos_patches_are_exported_verbatim(tmp_path: Path) ->
         assert all(line in objects(tmp_path)[name] for line in (b'turbo: "off"', b'rack: "007"', b'bios: "2.20"'))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("resaved", [False, True])
 def test_keep_bom_option_reproduces_an_older_export_of_a_patch_file_that_had_a_byte_order_mark(
     resaved: bool, tmp_path: Path

@@ -10,6 +10,8 @@ from tests.support.simulator import permit_edits
 from tests.support.status.world import RUN, supervised
 from workflows.terminal.person import whoami
 
+pytestmark = pytest.mark.thorough
+
 HOURS = 3 * 3600
 
 
@@ -17,7 +19,6 @@ def open_gate(lab: Enforced, *argv: str) -> Result:
     return lab.cli("gate", "open", "--reason", "repair", *argv)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("pool", [CP, FIRST, SECOND])
 def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is_on_hold(
     lab: Enforced, pool: str
@@ -35,7 +36,6 @@ def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is
     assert lab.document("status")["gate"]["overrides"] == []
 
 
-@pytest.mark.thorough
 def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab: Enforced) -> None:
     lab.commit(FIRST)
     *healthy, off = lab.outdated(FIRST)
@@ -50,7 +50,6 @@ def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab:
     assert lab.outdated(FIRST) == healthy
 
 
-@pytest.mark.thorough
 def test_gate_open_for_one_control_plane_machine_has_no_effect_until_the_provider_picks_that_machine(
     lab: Enforced,
 ) -> None:
@@ -64,7 +63,6 @@ def test_gate_open_for_one_control_plane_machine_has_no_effect_until_the_provide
     assert lab.outdated(CP) == others
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("other", ["down", "opened"])
 def test_override_that_risks_etcd_quorum_requires_confirmation(lab: Enforced, other: str) -> None:
     lab.commit(CP)
@@ -81,7 +79,6 @@ def test_override_that_risks_etcd_quorum_requires_confirmation(lab: Enforced, ot
     assert f"Machine/{first}" in permit_edits.status(lab.person)["overrides"]
 
 
-@pytest.mark.thorough
 def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforced) -> None:
     lab.commit(FIRST, SECOND)
     assert "warning" not in open_gate(lab, "--pool", FIRST).stderr
@@ -96,7 +93,6 @@ def test_pool_override_lets_only_that_pool_roll_out_until_gate_close(lab: Enforc
     assert [(each["action"], each["reason"]) for each in history] == [("open", "repair"), ("close", "done")]
 
 
-@pytest.mark.thorough
 def test_gate_close_cancels_an_unused_override_so_that_no_machine_is_removed(
     lab: Enforced,
 ) -> None:
@@ -108,7 +104,6 @@ def test_gate_close_cancels_an_unused_override_so_that_no_machine_is_removed(
     assert len(lab.outdated(SECOND)) == 2
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("state", "left"), [("polling", 2), ("silent", 3), ("deleted", 3)])
 def test_gate_close_command_revokes_a_permit_only_if_its_run_is_no_longer_active(
     lab: Enforced, state: str, left: int
@@ -124,7 +119,6 @@ def test_gate_close_command_revokes_a_permit_only_if_its_run_is_no_longer_active
     assert len(lab.outdated(FIRST)) == left
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("writes", "code"), [(1, 0), (99, 75)])
 def test_gate_open_preserves_concurrent_writes_to_the_permit(lab: Enforced, writes: int, code: int) -> None:
     written: list[str] = []
@@ -158,13 +152,11 @@ def test_gate_open_with_invalid_flags_or_without_confirmation_writes_nothing(
     assert (open_gate(lab, *flags).exit_code, permit_edits.status(lab.person)) == (2, {})
 
 
-@pytest.mark.thorough
 def test_gate_open_refuses_a_machine_whose_removal_the_gate_is_not_blocking(lab: Enforced) -> None:
     codes = {open_gate(lab, "--machine", each["name"]).exit_code for each in lab.document("status")["machines"][::3]}
     assert (codes, permit_edits.status(lab.person)) == ({3}, {})
 
 
-@pytest.mark.thorough
 def test_gate_commands_report_missing_binding_or_rollout_permit(lab: Enforced) -> None:
     lab.person.admission.bound = False
     assert "[gate]" in lab.cli("gate", "close").stderr

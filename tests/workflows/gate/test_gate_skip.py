@@ -9,6 +9,8 @@ from guards.simulator import faults
 from tests.support.cli.enforced import CP, FIRST, Enforced
 from tests.support.simulator import permit_edits
 
+pytestmark = pytest.mark.thorough
+
 OLD, RETRIED, OTHER = f"{FIRST}-8", f"{FIRST}-9", f"{FIRST}-7"
 OPENED, SINCE, LATER = "2026-01-04T10:00:00Z", "2026-01-04T11:00:00Z", "2026-01-04T12:00:00Z"
 PLAIN = {"pool": f"workers/{FIRST}", "cause": "permit", "openedAt": OPENED, "departedAt": SINCE, "goneAt": SINCE}

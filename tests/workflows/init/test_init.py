@@ -154,6 +154,7 @@ def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
     assert load(folder / "rollout.yaml").protect == "strict"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("talos_version", "os_image", "tag"),
     [

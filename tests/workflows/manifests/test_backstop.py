@@ -21,6 +21,7 @@ def backstop(rich_files: Any) -> dict[str, Any]:
     return rich_files[TEMPLATE][0]
 
 
+@pytest.mark.thorough
 def test_periodic_resync_cron_workflow_is_not_exported_by_default(files: Any) -> None:
     assert not [name for name in files if "backstop" in name or "cron" in name]
     assert "backstop" not in repr(files)
@@ -33,6 +34,7 @@ def test_periodic_resync_manifests_are_listed_in_the_kustomizations(rich_site: S
         assert name in contents[folder]["resources"]
 
 
+@pytest.mark.thorough
 def test_cron_workflow_forbids_concurrency_and_only_references_its_template(rich_files: Any) -> None:
     """If Argo is restricted to template references, a CronWorkflow with inline templates would never run."""
     (cron,) = rich_files[CRON]

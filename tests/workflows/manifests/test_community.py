@@ -82,6 +82,7 @@ def test_invalid_or_unsupported_image_factory_setting_is_a_config_error(
         export(tmp_path, top, image)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("patch", "conflicts"),
     [

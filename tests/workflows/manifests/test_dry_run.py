@@ -12,6 +12,7 @@ from workflows import SiteError
 ECHO = "@script()\ndef hook(dry_run='own'): return f'<{dry_run}>'\n"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("more", "values", "expected"),
     [

@@ -59,6 +59,7 @@ def test_config_without_enforce_exports_no_gate_objects(watch_site: Site) -> Non
     assert [path for path, text in rendered(watch_site).items() if "permit" in text.lower()] == []
 
 
+@pytest.mark.thorough
 def test_exported_cluster_api_objects_are_identical_in_watch_and_enforce_mode(
     files: Any, watch_site: Site, parsed: Any
 ) -> None:
@@ -104,12 +105,14 @@ def test_invalid_worker_order_or_enforce_setting_raises_a_validation_error(site:
         with_clusters(site, bad)
 
 
+@pytest.mark.thorough
 def test_export_warns_about_misspelt_name_in_list_of_exempt_pools(site: Site, tmp_path: Path) -> None:
     site = with_clusters(site, {"exempt": {"machineDeployments": ["homelab-worker", "gpu"]}})
     (note,) = (each for each in export(site, tmp_path).notes if each.startswith("exempt."))
     assert note.endswith("homelab-worker is not listed in its workers, did you mean homelab-workers?")
 
 
+@pytest.mark.thorough
 def test_a_misspelt_name_in_worker_order_is_reported(site: Site, tmp_path: Path) -> None:
     notes = export(with_clusters(site, {"workerOrder": ["homelab-worker"]}), tmp_path).notes
     assert "did you mean homelab-workers?" in notes[-1]

@@ -176,6 +176,7 @@ def test_export_reports_the_warnings(tmp_path: Path) -> None:
     assert any("even with False" in note for note in exported.notes)
 
 
+@pytest.mark.thorough
 def test_ready_made_hooks_get_no_warning(tmp_path: Path) -> None:
     source = (EXAMPLE.parent / "examples/hooks/silence.py").read_text()
     hooks = {BEFORE: [MINE | {"python": "mine.py:create"}], AFTER: [MINE | {"python": "mine.py:expire"}]}

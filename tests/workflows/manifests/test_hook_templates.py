@@ -281,6 +281,7 @@ def test_argo_lint_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_pa
     assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
 
 
+@pytest.mark.thorough
 def test_hera_workflow_template_with_hooks_equals_built_manifest(tmp_path: Path) -> None:
     site = Site.load(written(tmp_path, {BEFORE: [MINE, NOTIFY, DRAIN]}, PLAIN))
     assert hera_workflow_template(site).to_dict() == build(site)

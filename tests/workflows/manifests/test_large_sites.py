@@ -95,6 +95,7 @@ def test_argo_cd_health_script_of_a_large_fleet_reads_the_cluster_name_from_the_
     assert site.clusters[0].name not in script
 
 
+@pytest.mark.thorough
 def test_export_rejects_oversized_object_and_names_it(tmp_path: Path) -> None:
     config = fleet(2, spread=False)
     config["clusters"][1]["workerOrder"] = [f"pool-{number:050}" for number in range(700)]

@@ -12,6 +12,8 @@ import yaml
 
 from workflows.site import Site
 
+pytestmark = pytest.mark.thorough
+
 RULES = "capi-rollout/prometheus-rule-capi-rollout.yaml"
 DASHBOARD = "capi-rollout/grafana-dashboard-capi-rollout.yaml"
 DELETING = 'capi_machine_status_phase{namespace="default",cluster_name="homelab",name="w-1",phase="Deleting"}'
@@ -86,7 +88,6 @@ def promtool(debian_program: Callable[[str, str], str]) -> str:
     return debian_program("prometheus", "promtool")
 
 
-@pytest.mark.thorough
 def test_alerts_and_dashboard_are_exported_only_when_monitoring_is_enabled(files: Any, monitored: Any) -> None:
     assert monitored.keys() - files.keys() == {RULES, DASHBOARD}
     assert {Path(RULES).name, Path(DASHBOARD).name} <= set(monitored["capi-rollout/kustomization.yaml"][0]["resources"])
@@ -127,7 +128,6 @@ LIMITED = {"max_concurrent_clusters": 2}
 WINDOWED = LIMITED | {"windows": ("sat 22:00 6h UTC",)}
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(("keys", "situations"), [({}, SITUATIONS), (LIMITED, WITH_TWO_SLOTS), (WINDOWED, WITH_WAITS)])
 def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_other_times(
     promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, keys: dict[str, Any], situations: Any
@@ -155,7 +155,6 @@ def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_othe
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.thorough
 def test_dashboard_queries_are_valid_promql(promtool: str, monitored: Any, tmp_path: Path) -> None:
     dashboard = json.loads(monitored[DASHBOARD][0]["data"]["capi-rollout.json"])
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]

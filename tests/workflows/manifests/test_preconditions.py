@@ -33,6 +33,7 @@ def steps_with(site: Site, secret: str) -> set[str]:
     return {each["name"] for each in steps if path in [m["mountPath"] for m in each["script"].get("volumeMounts", ())]}
 
 
+@pytest.mark.thorough
 def test_kubeconfig_secret_for_disruption_budgets_is_mounted_in_preflight_and_the_rollout_steps(
     tmp_path: Path,
 ) -> None:

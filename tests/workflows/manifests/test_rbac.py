@@ -93,6 +93,7 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
     }
 
 
+@pytest.mark.thorough
 def test_runner_gets_both_workflow_and_cluster_permissions_if_the_cluster_is_in_the_argo_namespace(
     watch_site: Site, parsed: Any
 ) -> None:

@@ -36,6 +36,7 @@ def images(kustomize: str, root: Path) -> list[str]:
     return [part["script"]["image"] for part in parts if "script" in part]
 
 
+@pytest.mark.thorough
 def test_exactly_one_file_pins_the_image_and_renovate_reads_it(pinned: tuple[Site, Path]) -> None:
     site, root = pinned
     texts = {str(path.relative_to(root)): path.read_text() for path in root.rglob("*.yaml")}

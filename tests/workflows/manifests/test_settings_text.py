@@ -143,6 +143,7 @@ def test_settings_exported_as_yaml_give_the_same_run_parameters_as_the_older_jso
         assert new == old.model_copy(update={"site_values": texts[0]})
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", range(10))
 def test_arbitrary_strings_round_trip_through_settings_yaml(seed: int) -> None:
     random = Random(seed)

@@ -67,6 +67,7 @@ def test_example_has_at_most_600_lines(repository: Path) -> None:
     assert (repository / ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 600
 
 
+@pytest.mark.thorough
 def test_only_two_expressions_have_more_than_200_characters(everything: Any) -> None:
     """Both are written on several lines: the output of a batch, and the entrypoint's list of conditions."""
     too_long = {
@@ -91,6 +92,7 @@ def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
     assert (order[0], order[-1]) == ("rollout", "report")
 
 
+@pytest.mark.thorough
 def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
     commented = dict(re.findall(r"^  # (.+)\n  - name: (.+)$", as_text(everything), re.MULTILINE))
     assert list(commented.values()) == names(everything["spec"]["templates"])
@@ -110,12 +112,14 @@ def test_legend_does_not_explain_the_text_of_a_hook(tmp_path: Path) -> None:
     assert legend(manifest) == expected
 
 
+@pytest.mark.thorough
 def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> None:
     text = as_text(everything)
     assert '\n            return f"Grüße an {machine}"\n' in text
     assert not re.search(r"(steps|arguments|when|continueOn): \*", text)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "further",
     [NOTIFY | {"name": "other", "with": {"a": "b"}}, DRAIN, {"name": "other", "python": "mine.py:box"}, OTHER],
@@ -172,6 +176,7 @@ def test_any_template_parses_to_what_was_written(values: list[Any]) -> None:
     assert json.dumps(plain.load(as_text(manifest)), sort_keys=True) == json.dumps(manifest, sort_keys=True)
 
 
+@pytest.mark.thorough
 def test_verify_reads_the_manifest_from_the_text(everything: Any) -> None:
     assert next(documents(as_text(everything), TEMPLATE_FILE)).plain() == everything
 

@@ -43,6 +43,7 @@ def test_drill_has_no_code_of_a_hook_that_has_not_opted_in(tmp_path: Path) -> No
     assert (OWN in json.dumps(template), "templateRef" in json.dumps(template)) == (False, False)
 
 
+@pytest.mark.thorough
 def test_trial_gets_only_the_values_that_its_pod_can_use(tmp_path: Path) -> None:
     def trial(*env: Any) -> tuple[list[str], list[str]]:
         hook = NOTIFY | {"container": NOTIFY["container"] | {"env": list(env)}}
@@ -57,6 +58,7 @@ def test_trial_gets_only_the_values_that_its_pod_can_use(tmp_path: Path) -> None
     assert "ROLLOUT_NODE" in trial({"name": "NODE", "value": "$(ROLLOUT_NODE)"})[1]
 
 
+@pytest.mark.thorough
 def test_only_a_drill_calls_a_hook_that_has_opted_in(tmp_path: Path) -> None:
     site = site_with(tmp_path, {"afterMachine": [MINE | {"drill": True}]}, tryHooks=True)
     in_drill, in_run = (by_name(each)["try-after-machine-mine"] for each in (drill_of(site), build(site)))
@@ -91,6 +93,7 @@ def test_drill_has_no_lock_no_label_of_a_run_and_no_credential_that_can_destroy(
     assert {rule.resources for rule in rules if set(rule.verbs) - set(READ)} == {("workflowtaskresults",)}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("body", "missing"),
     [

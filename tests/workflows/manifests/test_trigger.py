@@ -249,6 +249,7 @@ def test_each_cluster_namespace_has_its_own_event_source_entry_and_sensor_trigge
         assert {fill["src"]["dependencyName"] for fill in trigger["template"]["k8s"]["parameters"]} == {name}
 
 
+@pytest.mark.thorough
 def test_no_trigger_is_exported_when_events_are_disabled(watch_site: Any, parsed: Any) -> None:
     document = watch_site.model_dump(by_alias=True)
     document["events"]["enabled"] = False

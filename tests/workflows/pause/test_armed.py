@@ -115,6 +115,7 @@ def violated() -> Person:
     return simulation
 
 
+@pytest.mark.thorough
 def test_arm_brake_option_pauses_the_pool_and_its_machine_sets_once_two_polls_show_a_budget_violation(
     violated: Person,
 ) -> None:

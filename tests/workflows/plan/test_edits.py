@@ -13,6 +13,8 @@ from tests.support.verify.trees import CLUSTER
 from workflows.live.insight import Level
 from workflows.verify.edits.values import put
 
+pytestmark = pytest.mark.thorough
+
 CONFIG = ("spec", "kubeadmConfigSpec")
 ARGUMENTS = (*CONFIG, "clusterConfiguration", "apiServer", "extraArgs")
 WORKER = ("spec", "template", "spec")

@@ -35,6 +35,7 @@ def errors(found: Files) -> set[str]:
     return {each.rule for each in found.objections if each.level is Level.ERROR}
 
 
+@pytest.mark.thorough
 def test_version_change_shows_old_and_new_version(tmp_path: Path) -> None:
     found = change(tmp_path, newer("workers"))
     assert why(found) == {"homelab-workers": ("version v1.36.1 → v1.36.2",)}
@@ -80,6 +81,7 @@ def test_plan_shows_the_index_of_a_changed_talos_patch_but_not_its_content(
     assert why(found) == {"homelab-cp": (f"controlPlaneConfig.controlplane.{field}[1]",)}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "edit",
     [

@@ -37,6 +37,7 @@ def may_not_know(one):
     return one.kind.endswith("Template") or not UNKNOWABLE.keys().isdisjoint(one.edit.field)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("file", FILES)
 def test_plan_agrees_with_the_controllers_on_a_sample_of_each_verdict(file):
     edits = recorded(file)

@@ -32,6 +32,7 @@ def rules(plan: Commits) -> list[tuple[str, str]]:
     ]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("case", OTHERS)
 def test_problem_of_another_application_is_one_note_and_no_finding(case: str, tmp_path: Path) -> None:
     clean, files = compare(tmp_path / "a", TREE, BUMP), compare(tmp_path / "b", TREE | OTHERS[case], BUMP)
@@ -39,6 +40,7 @@ def test_problem_of_another_application_is_one_note_and_no_finding(case: str, tm
     assert (of_files(files).exit, len(files.notes)) == (0, len(clean.notes) + 1)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("reverse", [False, True])
 def test_breaking_or_fixing_another_application_replaces_no_machine(reverse: bool, tmp_path: Path) -> None:
     texts = [{"web/kustomization.yaml": f"resources: [{name}]\n"} for name in ("a.yaml", "gone.yaml")]
@@ -46,6 +48,7 @@ def test_breaking_or_fixing_another_application_replaces_no_machine(reverse: boo
     assert (plan.exit, plan.unread, plan.insights) == (0, (), ())
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "change",
     [
@@ -59,6 +62,7 @@ def test_changed_chart_or_values_of_any_application_cannot_be_evaluated(change: 
     assert (plan.unread, rules(plan)) == (("Kustomization web",), [("unread", "warning")])
 
 
+@pytest.mark.thorough
 def test_every_chart_that_reads_a_changed_file_is_named(tmp_path: Path) -> None:
     charts = {f"{name}/kustomization.yaml": CHARTS for name in "abc"} | {
         "more.yaml": "".join(flux(name, name) for name in "abc")
@@ -73,6 +77,7 @@ VARIABLES = flux("lab", "lab", ", postBuild: {substituteFrom: [{kind: ConfigMap,
 )
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("more", "expected"),
     [
@@ -92,21 +97,25 @@ def test_old_problem_is_reported_only_if_a_rollout_needs_its_applier(
     assert (notes.objections, notes.unread, ["capi-rollout verify" in each for each in notes.notes]) == ((), {}, [True])
 
 
+@pytest.mark.thorough
 def test_change_to_a_broken_source_of_a_clusters_variables_is_an_error(tmp_path: Path) -> None:
     before = TREE | {"by.yaml": VARIABLES, "web/a.yaml": SETTINGS, **BROKEN}
     assert rules(of_files(compare(tmp_path, before, {"web/a.yaml": SETTINGS + "data: {a: b}"}))) == [("build", "error")]
 
 
+@pytest.mark.thorough
 def test_changed_release_that_does_not_parse_is_an_error(tmp_path: Path) -> None:
     assert rules(of_files(compare(tmp_path, TREE, OTHERS["not YAML"]))) == [("not-yaml", "error")]
 
 
+@pytest.mark.thorough
 def test_in_plain_folders_only_a_file_that_had_a_cluster_must_parse(tmp_path: Path) -> None:
     before = {"lab/all.yaml": CLUSTER, "notes.yaml": "a: 1"}
     assert rules(of_files(compare(tmp_path / "a", before, {"notes.yaml": "a: ["}))) == [("unread", "warning")]
     assert rules(of_files(compare(tmp_path / "b", before, {"lab/all.yaml": "a: ["}))) == [("not-yaml", "error")]
 
 
+@pytest.mark.thorough
 def test_kustomization_that_loses_its_cluster_to_a_typo_is_still_relevant(tmp_path: Path) -> None:
     before = TREE | {"lab/kustomization.yaml": "resources: [all.yaml]\n"}
     assert ("build", "error") in rules(
@@ -114,6 +123,7 @@ def test_kustomization_that_loses_its_cluster_to_a_typo_is_still_relevant(tmp_pa
     )
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("listed", "more"), [("a.yaml", []), ("gone.yaml", [("build", "warning")])])
 def test_changed_pool_that_no_kustomization_lists_cannot_be_evaluated(
     listed: str, more: list[object], tmp_path: Path
@@ -125,6 +135,7 @@ def test_changed_pool_that_no_kustomization_lists_cannot_be_evaluated(
     assert rules(plan) == [*more, ("unlisted", "warning")]
 
 
+@pytest.mark.thorough
 def test_rule_with_many_findings_is_shown_once_and_json_has_them_all(tmp_path: Path) -> None:
     pool = next(
         each
@@ -140,6 +151,7 @@ def test_rule_with_many_findings_is_shown_once_and_json_has_them_all(tmp_path: P
     assert [each.count("max-surge") for each in (text, markdown, as_json)] == [1, 1, 5]
 
 
+@pytest.mark.thorough
 def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> None:
     names = [f"app{number}" for number in range(25)]
     apps = {f"{name}/kustomization.yaml": CHARTS for name in names} | {
@@ -149,6 +161,7 @@ def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> N
     assert len([*screen(of_files(files), 100), *files.notes]) <= 24
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("commits", "edit", "named"),
     [
@@ -172,6 +185,7 @@ def test_long_list_of_changed_fields_is_cut() -> None:
     assert (len(reasons(why)), reasons(why[:REASONS])) == (REASONS, why[:REASONS])
 
 
+@pytest.mark.thorough
 def test_applied_path_is_looked_up_in_each_commit_and_not_on_disk(tmp_path: Path) -> None:
     committed(written(tmp_path, {"old/all.yaml": CLUSTER, "app.yaml": application(source="path: old")}))
     git(tmp_path, "remote", "add", "origin", REPOSITORY)
@@ -184,6 +198,7 @@ def test_applied_path_is_looked_up_in_each_commit_and_not_on_disk(tmp_path: Path
     assert ("build", "error") in rules(of_files(read(str(tmp_path), "HEAD~..")))
 
 
+@pytest.mark.thorough
 def test_kustomization_that_does_not_parse_may_patch_a_cluster_even_if_no_applier_names_it(tmp_path: Path) -> None:
     twice = "resources: [all.yaml]\nnamespace: default\nnamespace: default\n"
     tree = {"lab/all.yaml": CLUSTER, "lab/kustomization.yaml": twice}
@@ -191,6 +206,7 @@ def test_kustomization_that_does_not_parse_may_patch_a_cluster_even_if_no_applie
     assert (plan.exit, bool(plan.unread)) == (3, True)
 
 
+@pytest.mark.thorough
 def test_replacement_that_writes_a_clusters_variables_cannot_be_evaluated(tmp_path: Path) -> None:
     source = SETTINGS.replace("settings", "source") + "data: {V: one}\n"
     replacement = (
@@ -210,6 +226,7 @@ USER = (
 )
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "needed",
     [
@@ -224,6 +241,7 @@ def test_breaking_an_application_that_new_machines_need_is_an_error(needed: Mani
     assert ("build", "error") in rules(plan)
 
 
+@pytest.mark.thorough
 def test_hosts_that_were_already_broken_are_only_a_warning(tmp_path: Path) -> None:
     hosts = {"web/a.yaml": "apiVersion: metal3.io/v1alpha1\nkind: BareMetalHost\nmetadata: {name: a}\n"}
     assert rules(of_files(compare(tmp_path, TREE | hosts | BROKEN, BUMP))) == [("build", "warning")]

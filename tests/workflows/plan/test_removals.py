@@ -55,6 +55,7 @@ def test_plan_counts_machines_that_commit_deletes_per_pool(
     assert (deleted(found), found.exit, names(found).split()) == (expected, code, list(expected))
 
 
+@pytest.mark.thorough
 def test_plan_accepts_scaling_a_control_plane_down_from_five_machines_to_three(tmp_path: Path) -> None:
     found = of_files(commit(tmp_path, CLUSTER, control_plane(5)))
     assert (deleted(found), found.exit) == ({"homelab-cp": 2}, 0)
@@ -141,6 +142,7 @@ UNREAD: dict[str, tuple[Manifests, Manifests, str]] = {
 }
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("case", UNREAD)
 def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) -> None:
     before, after, name = UNREAD[case]
@@ -149,6 +151,7 @@ def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) 
     assert [text for text in outputs(found) if NONE in text] == []
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("case", sorted(UNREAD.keys() - {"not-yaml"}))
 def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_unchanged(
     case: str, tmp_path: Path
@@ -191,6 +194,7 @@ def test_plan_reports_a_commit_that_skips_a_kubernetes_minor_version(
     assert skips(of_files(commit(tmp_path, text, newer("cp", old, text)["lab/all.yaml"]))) is expected
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("chained", [False, True])
 def test_plan_rejects_skipping_a_minor_version_unless_the_cluster_class_chains_upgrades(
     chained: bool, tmp_path: Path

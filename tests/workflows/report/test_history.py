@@ -143,6 +143,7 @@ def test_report_works_for_an_older_workflow_template_without_the_events_output(r
     assert found.log
 
 
+@pytest.mark.thorough
 def test_report_counts_replaced_machines_even_if_the_argo_output_parameter_with_that_count_is_missing(
     rolled: Workflow,
 ) -> None:

@@ -125,6 +125,7 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
     assert commands == (f"kubectl -n default describe taloscontrolplane {CONTROL_PLANE}",)
 
 
+@pytest.mark.thorough
 def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_once() -> None:
     simulation = with_run("converged", 0, run("Running", node("workers", "Running")))
     simulation.change(WORKERS, version="v1.36.0")

@@ -60,6 +60,7 @@ def test_verify_checks_manifests_after_applying_the_source_options_of_an_argo_cd
     assert said(written(tmp_path, KUSTOMIZED | config | {"apps/app.yaml": app})) == expected
 
 
+@pytest.mark.thorough
 def test_error_is_downgraded_to_a_warning_in_a_file_that_no_argo_cd_application_deploys(
     tmp_path: Path,
 ) -> None:

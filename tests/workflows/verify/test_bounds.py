@@ -146,6 +146,7 @@ def test_verify_reports_a_plaintext_secret_without_hanging_on_a_value_that_looks
     assert said(written(tmp_path, {"s.yaml": secret})) == {("plaintext-secret", "error")}
 
 
+@pytest.mark.thorough
 def test_verify_exits_with_code_2_if_patches_nest_an_object_too_deeply(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

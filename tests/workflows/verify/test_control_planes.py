@@ -85,6 +85,7 @@ def test_unsupported_control_plane_kind_is_reported_as_not_verified(tmp_path: Pa
 AFTER = f"after: '{strftime('%Y-%m-%dT%H:%M:%SZ', gmtime())}'"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("text", "old", "new", "field"),
     [
@@ -107,11 +108,13 @@ def test_plan_names_the_changed_field_that_causes_machines_to_be_replaced(
     assert [why.split()[0] for why in change.why] == [field]
 
 
+@pytest.mark.thorough
 def test_plan_reports_no_machine_replacement_for_a_coredns_change_in_a_kubeadm_control_plane(tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("v1.11.1", "v1.11.3")}))
     assert (found.clusters, found.unread) == ((), ())
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("before", "after"),
     [
@@ -129,6 +132,7 @@ def test_plan_says_that_it_cannot_predict_a_rollout_if_that_depends_on_machines_
     assert [text for text in outputs(found) if NONE in text] == []
 
 
+@pytest.mark.thorough
 def test_kubeadm_may_not_skip_a_minor_version(tmp_path: Path) -> None:
     found = compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("v1.35.0", "v1.37.0")})
     assert [each.level for each in found.objections if "v1.37.0" in each.what] == ["error"]

@@ -61,6 +61,7 @@ def test_files_of_a_git_commit_can_be_listed_and_read_like_files_in_the_working_
     assert same == [name for name in top if name not in ("lab/all.yaml", "vendor/v/w.yaml")]
 
 
+@pytest.mark.thorough
 def test_symlink_counts_as_changed_when_its_target_changed(opened: Opened, tree: Path) -> None:
     commit = Commit(opened(tree), "HEAD")
     assert commit.is_same(f"{tree}/lab/link.yaml")

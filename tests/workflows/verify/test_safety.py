@@ -40,6 +40,7 @@ def test_verify_reports_extremely_deep_yaml_nesting_as_an_error_instead_of_crash
     assert said(written(tmp_path, {"x.yaml": text})) == {("not-yaml", "error")}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "entry", ["resources: [../../outside/private.yaml]", "patches: [{path: ../../outside/private.yaml}]"]
 )

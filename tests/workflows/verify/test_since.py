@@ -167,6 +167,7 @@ def test_only_changed_files_are_read_from_git(tmp_path: Path, monkeypatch: pytes
     assert len(asked) == 1
 
 
+@pytest.mark.thorough
 def test_since_value_cannot_inject_a_git_option(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     committed(written(tmp_path, KUSTOMIZED))
     result = run(tmp_path, monkeypatch, "--since=--output=pwned")

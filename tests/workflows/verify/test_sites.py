@@ -63,6 +63,7 @@ def test_two_root_applications_with_the_same_name_are_assumed_to_be_in_different
     assert not twice(written(tmp_path, roots(kind, name="root") | files))
 
 
+@pytest.mark.thorough
 def test_folder_deployed_by_two_top_level_applications_is_reported_as_a_duplicate(tmp_path: Path) -> None:
     """A folder deployed by two top-level Applications is a duplicate, even if they are defined in different folders."""
     assert twice(written(tmp_path, KUSTOMIZED | roots("argo", "lab")))

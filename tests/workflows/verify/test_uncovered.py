@@ -80,6 +80,7 @@ def test_excluded_files_may_hide_the_named_cluster(tmp_path: Path) -> None:
     assert [each[0] for each in found(tmp_path, MISSPELT | {"far/a.yaml": "a: 1"}, exclude=("far",))] == ["warning"]
 
 
+@pytest.mark.thorough
 def test_plan_is_not_feasible_with_a_misspelt_cluster(tmp_path: Path) -> None:
     plan = of_files(compare(tmp_path, MISSPELT, {"lab/all.yaml": CLUSTER.replace("v1.36.1", "v1.36.2")}))
     assert (plan.exit, plan.unread) == (3, ())

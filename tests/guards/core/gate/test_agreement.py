@@ -108,6 +108,7 @@ def second_opinions(poll: Poll) -> Iterator[list[Violation]]:
             yield violations(poll.snapshot, poll.parameters, gate, each)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("count", [500, pytest.param(50_000, marks=pytest.mark.deep)])
 def test_second_check_accepts_every_permit_that_the_holds_allow(count: int) -> None:
     results = [(seed, found) for seed in range(count) for found in second_opinions(draw(seed))]

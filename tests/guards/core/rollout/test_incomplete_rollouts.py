@@ -152,6 +152,7 @@ def test_waiting_for_min_ready_seconds_does_not_time_out() -> None:
     assert last(through, wanted, WORKERS).exit is Exit.DONE
 
 
+@pytest.mark.thorough
 def test_run_times_out_if_a_machine_never_becomes_available() -> None:
     wanted = parameters(workersTimeout="10m")
 

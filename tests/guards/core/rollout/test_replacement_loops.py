@@ -49,6 +49,7 @@ def times_out_at(polls: Iterable[Snapshot], *, restarts: bool = False, step: Ste
     return None
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("restarts", [False, True], ids=["one pod", "a pod for each poll"])
 @pytest.mark.parametrize("life", LIVES)
 def test_run_times_out_if_the_same_replica_is_replaced_over_and_over(life: str, restarts: bool) -> None:
@@ -65,6 +66,7 @@ def test_progress_timeout_restarts_when_a_new_machine_is_deleted_by_hand_and_rec
     assert times_out_at([*polls, replace(polls[-1], taken_at=after(6500 + HOUR - 1))]) is None
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("event", ["Ready", "commit", "new MachineSet", "remediation", None])
 def test_count_of_failed_machine_replacements_is_reset_by_progress_such_as_a_ready_machine(
     event: str | None,

@@ -5,6 +5,8 @@ They cover outages of the workload API (rule G4) and the 60 seconds for which a 
 
 from datetime import datetime
 
+import pytest
+
 from guards.core.model import Ready, Snapshot
 from guards.exits import Exit
 from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, machine, old, parameters, snapshot, stale
@@ -24,6 +26,7 @@ def test_workload_api_outage_of_ten_minutes_fails_the_run_with_code_4_under_rule
     assert rules(verdicts[-1]) >= {"G4"}
 
 
+@pytest.mark.thorough
 def test_run_that_starts_during_an_outage_waits_for_connectivity() -> None:
     """Preflight saw all machines healthy; the outage began while the step's pod was starting."""
     names = ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")

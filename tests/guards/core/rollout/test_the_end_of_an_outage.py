@@ -77,6 +77,7 @@ def test_machine_whose_status_was_unknown_before_an_api_outage_still_counts_as_d
     assert step.see(make_poll(120, NAMES, probe=False, w_3=FALSE)).last.exit is Exit.REFUSED
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("dark", [("cp-3",), ("cp-2", "cp-3", "w-3")])
 def test_machine_reported_not_ready_during_an_outage_counts_against_the_budget(dark: tuple[str, ...]) -> None:
     before = [make_poll(0), make_poll(30, NAMES), make_poll(120, NAMES)]

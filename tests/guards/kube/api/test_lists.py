@@ -112,6 +112,7 @@ def test_client_raises_if_a_list_response_has_an_older_resource_version_than_the
     assert names(client) == ["b"]
 
 
+@pytest.mark.thorough
 def test_etcd_restore_is_suspected_if_lists_return_an_older_resource_version_for_five_minutes(
     client: Client, server: Faulty, fake_time: FakeTime
 ) -> None:

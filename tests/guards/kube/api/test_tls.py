@@ -71,6 +71,7 @@ def test_valid_server_certificate_from_cluster_ca_is_accepted(authority: Authori
         assert server.seen[0].headers["authorization"] == f"Bearer {canary.TOKEN}"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("case", WRONG)
 def test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate(
     authority: Authority, tmp_path: Path, fake_time: FakeTime, case: str

@@ -154,6 +154,7 @@ def test_burst_of_events_is_coalesced_into_one_wakeup() -> None:
     assert slept == [COALESCE, 0.1], "the rest of a burst is not waited for beyond the time of the look"
 
 
+@pytest.mark.thorough
 def test_long_lines_of_a_watch_stream_are_truncated_however_the_stream_is_split_into_chunks() -> None:
     data = event("MODIFIED", padding="x" * 10 * HEAD) + event("BOOKMARK", "7")
     for size in (1, 7, 4096, len(data)):

@@ -102,6 +102,7 @@ def test_poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infras
     assert not any(kind.name == "DevMachine" for kind in eye.kinds), "nobody watches what may not be read"
 
 
+@pytest.mark.thorough
 def test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -118,6 +119,7 @@ def test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh(
     assert (plane(seen).unknown, outdated(seen)) == ((), {})
 
 
+@pytest.mark.thorough
 def test_pool_state_becomes_unknown_if_the_run_loses_rbac_access_to_its_infrastructure_machines(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -129,6 +131,7 @@ def test_pool_state_becomes_unknown_if_the_run_loses_rbac_access_to_its_infrastr
     assert f"metalmachines.{INFRASTRUCTURE} cannot be read (list metalmachines" in why
 
 
+@pytest.mark.thorough
 @BOTH
 def test_pool_state_is_unknown_if_its_infrastructure_kind_is_not_installed_and_the_provider_is_named(
     version: str, serve: Serve, clock: StandingClock
@@ -173,6 +176,7 @@ def test_resource_name_of_kind_comes_from_discovery(serve: Serve, clock: Standin
     assert says(outdated(seen), "BoxTemplate box-0")
 
 
+@pytest.mark.thorough
 def test_poll_switches_to_new_api_version_of_infrastructure_kind_when_old_one_is_removed(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -287,6 +291,7 @@ def test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind
     assert looks(eye)
 
 
+@pytest.mark.thorough
 def test_snapshot_is_not_marked_fully_refreshed_if_it_reuses_lists_from_a_failed_poll(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -300,6 +305,7 @@ def test_snapshot_is_not_marked_fully_refreshed_if_it_reuses_lists_from_a_failed
     assert looks(eye, eye.kinds)
 
 
+@pytest.mark.thorough
 def test_polls_keep_reporting_a_restore_from_backup_after_a_resource_version_has_decreased(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -328,6 +334,7 @@ def test_worker_is_orphaned_if_the_machine_set_that_owns_it_is_not_found(serve: 
     assert [each.name for each in seen.machines if each.foreign] == ["w-3"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("gone", [False, True], ids=["deleting", "gone"])
 def test_poll_that_sees_a_machine_removal_also_rereads_the_scaled_down_machine_set(
     gone: bool, serve: Serve, clock: StandingClock

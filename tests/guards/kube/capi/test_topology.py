@@ -27,6 +27,7 @@ def open_scopes(lab: Kubeadm) -> list[str]:
     return [scope for scope in SCOPES if unfinished(lab.poll().snapshot, [scope])]
 
 
+@pytest.mark.thorough
 def test_pool_counts_as_unfinished_until_the_topology_controller_has_given_it_the_new_version(lab: Kubeadm) -> None:
     assert (decision(lab.poll()), open_scopes(lab)) == ("roll", ["control-plane", "workers"])
     lab.set_control_plane_version(NEW)

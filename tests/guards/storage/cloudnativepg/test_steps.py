@@ -295,6 +295,7 @@ class WithRealUids(World):
         return super().add(plural, name, namespace, {"uid": uid} | (head or {}), **rest)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("databases", "is_json"), [(10, True), (25, False)])
 def test_the_documented_number_of_databases_fits_into_a_stored_record(databases: int, is_json: bool) -> None:
     """An earlier release can read only plain JSON, so a record that fits stays that."""
