@@ -34,8 +34,8 @@ def apiserver() -> Program:
         --service-cluster-ip-range={SERVICE_CIDR} --authorization-mode=Node,RBAC
         --enable-admission-plugins=NodeRestriction --allow-privileged=true --profiling=true --v=1"""
     argv = (str(BIN / "kube-apiserver"), *flags.split())
-    # Its heap is 1.5 GB, mostly Argo's schemas: with the default GOGC it spends 40% of its time on garbage collection.
-    env = {"GOGC": "400", "GOMEMLIMIT": "8GiB"}
+    # Its heap is 1.5 GB, mostly Argo's schemas, and GO_RUNTIME lets a heap grow fivefold.
+    env = {"GOMEMLIMIT": "8GiB"}
     return Program("kube-apiserver", argv, lambda: kube.exists("/readyz"), env, (PKI / "apiserver.crt",))
 
 

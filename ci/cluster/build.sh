@@ -15,6 +15,10 @@ mod=${MOD:-readonly}
 [ -z "${PRINT_BIN:-}" ] || { echo "$bin"; exit; }
 mkdir -p "$bin/.stamps" "$bin/.wrap"
 export GOTOOLCHAIN=local CGO_ENABLED=0
+# The compiler collects less garbage, and writes no debugging information, which the linker would strip anyway.
+export GOGC=400 GOMEMLIMIT=3GiB
+GOFLAGS="$(go env GOFLAGS 2> /dev/null || true) -gcflags=all=-dwarf=false"
+export GOFLAGS
 
 fail() { printf 'build.sh: %s\n' "$*" >&2; exit 1; }
 needs_build() { # GROUP KEY: false when this group stands at this key already; says what is about to be built

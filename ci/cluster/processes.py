@@ -97,6 +97,8 @@ NICENESS = "-10"
 With lagging caches, the Talos control-plane provider creates too many machines. Without the privilege to set it, a
 process logs a warning and runs at normal priority.
 """
+GO_RUNTIME = {"GOGC": "400"}
+"""Trades memory for CPU time, which limits the tests: the controllers' heaps are small, and so are collected often."""
 _children: list[subprocess.Popen[bytes]] = []
 """References to the started daemons, kept because Popen warns if it is garbage-collected while its process runs."""
 
@@ -115,7 +117,7 @@ def start(program: Program) -> None:
     with namespace, (LOGS / f"{program.name}.log").open("wb") as log:
         child = subprocess.Popen(
             ("nice", "-n", NICENESS, *program.wrapper, *program.argv),
-            env={**environment(), **program.env},
+            env={**environment(), **GO_RUNTIME, **program.env},
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=subprocess.STDOUT,
