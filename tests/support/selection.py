@@ -58,8 +58,6 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    # Cluster scenarios are mostly waited for, so the tests that inspect them come last.
-    items.sort(key=lambda item: item.get_closest_marker("plays") is not None)
     excluded, left_out = excluded_markers(config), {}
     for item in items:
         markers = {each.name for each in item.iter_markers()}

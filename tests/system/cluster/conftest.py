@@ -15,23 +15,20 @@ import pytest
 from ci.cluster import lifecycle, network, pods
 from ci.cluster.settings import KUBECONFIG
 from ci.image.build import build
-from tests.system.cluster import remediating
+from tests.system.cluster import durations, remediating
 from tests.system.cluster.management import SITE, TALOS_LAB, Management
 from tests.system.cluster.stage import Scenario, Stage
 from workflows import export
 from workflows.site import load
 
 
+@pytest.hookimpl(tryfirst=True)  # before xdist reads the groups
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Assign pytest-xdist groups: one for all tests that share scenarios (marker `plays`), and one per module for the
-    rest.
+    durations.schedule(items)
 
-    The groups apply with `-n 4 --dist loadgroup`. The installation takes longest, so it must not start last.
-    """
-    items.sort(key=lambda item: item.path != Path(__file__).with_name("test_install.py"))
-    for item in items:
-        if item.path.parent == Path(__file__).parent:
-            item.add_marker(pytest.mark.xdist_group("stage" if item.get_closest_marker("plays") else item.path.stem))
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    durations.report(terminalreporter)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -15,7 +15,7 @@ from tests.system.cluster.management import Object, Run
 from workflows import Site, mutex, rollout
 from workflows.manifests.pod_security import container_context, pod_context
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.xdist_group("library")]
+pytestmark = pytest.mark.cluster("capi")
 
 
 @pytest.fixture(scope="module")
