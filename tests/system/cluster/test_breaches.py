@@ -35,6 +35,7 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
         return run.ended(), seen, run.last_log("control-plane")
 
 
+@pytest.mark.deep
 @pytest.mark.plays.with_args(handover)
 def test_run_succeeds_if_a_control_plane_machine_is_deleted_while_the_new_one_is_still_starting(
     played: tuple[Run, Recording, str],
@@ -192,6 +193,7 @@ def second_fails(management: Management, lab: str) -> Breach:
     return second_down(management, lab, lambda second: annotate(management, second, node="not-ready"))
 
 
+@pytest.mark.deep
 @pytest.mark.plays.with_args(second_fails)
 def test_second_not_ready_worker_fails_the_run_with_budget_rule_g2(played: Breach) -> None:
     told(played, "[G2]")

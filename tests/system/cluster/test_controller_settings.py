@@ -23,7 +23,7 @@ from workflows import export
 from workflows.manifests.metadata import BACKSTOP
 from workflows.site import Site, load
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 NAME = "second-controller"
 """The name used for the second Argo controller's instance ID, its ConfigMap, and the namespace of its runs and

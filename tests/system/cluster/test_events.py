@@ -255,6 +255,7 @@ def commit_to_both(trigger: Trigger) -> tuple[str, Run, list[str]]:
         return version, trigger.run(CP).ended(600), before
 
 
+@pytest.mark.deep
 def test_commit_to_both_pools_starts_one_run_that_handles_the_control_plane_first(booted: Trigger) -> None:
     version, run, before = played_well(lambda: commit_to_both(booted))
 

@@ -9,7 +9,7 @@ import pytest
 from tests.system.cluster.labs import labs, roll, roll_and_submit
 from tests.system.cluster.management import HOOK, SITE, Management, Run, wait_for
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 HELD, OTHER = "a-kubeadm", "a-second"
 LABS = (("kubeadm", HELD), ("kubeadm", OTHER))

@@ -16,6 +16,7 @@ def heals(management: Management, lab: str) -> Played:
     return play(management, lab, node="hung")
 
 
+@pytest.mark.deep
 @pytest.mark.plays.with_args(heals)
 def test_a_worker_that_a_reboot_heals_is_rebooted_once(played: Played) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message

@@ -24,7 +24,7 @@ from tests.system.cluster.remediating import (
     wait_for_word,
 )
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 STEP = "control-plane"
 
@@ -89,7 +89,6 @@ def member_gone(management: Management, lab: str) -> Etcd:
     return Etcd(run, stuck, seen, condition)
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(member_gone)
 def test_stuck_machine_that_is_not_an_etcd_member_is_rebooted_and_then_deleted(played: Etcd) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
@@ -158,7 +157,6 @@ def doubtful(management: Management, lab: str) -> tuple[dict[str, str], int, Pla
     return told, done, Played(run, stuck, seen)
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
 def test_each_risk_to_etcd_prevents_the_reboot_and_is_logged_with_its_rule_id(
     played: tuple[dict[str, str], int, Played],
@@ -168,7 +166,6 @@ def test_each_risk_to_etcd_prevents_the_reboot_and_is_logged_with_its_rule_id(
     assert set(told) == set(DOUBTS)
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(doubtful)
 def test_stuck_control_plane_machine_is_rebooted_once_nothing_blocks_its_remediation(
     played: tuple[dict[str, str], int, Played],
@@ -200,7 +197,6 @@ def _preflight(management: Management, lab: str) -> str:
     return management.guards("preflight", *flags).stdout
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(two_voters)
 def test_stuck_machine_is_not_rebooted_when_etcd_has_only_two_voters(played: tuple[str, int, Played]) -> None:
     word, done, after = played

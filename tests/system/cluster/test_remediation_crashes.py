@@ -33,7 +33,7 @@ from tests.system.cluster.remediating import (
 )
 from tests.system.cluster.write_proxy import Hold, Request, WriteProxy
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 Matches = Callable[[Request], bool]
 
@@ -127,7 +127,6 @@ def killed_before_the_intent(management: Management, lab: str) -> Disturbed:
     return disturbed(management, lab, intent_of("reboot"), kill)
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(killed_before_the_intent)
 def test_pod_killed_before_recording_its_planned_reboot_is_retried_and_reboots_the_machine_once(
     played: Disturbed,
@@ -140,7 +139,6 @@ def killed_after_the_intent(management: Management, lab: str) -> Disturbed:
     return disturbed(management, lab, intent_of("reboot"), kill, after=True)
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(killed_after_the_intent)
 def test_a_reboot_that_may_have_been_sent_is_not_sent_again(played: Disturbed) -> None:
     """The reboot was never sent; after five minutes without confirmation the run fails rather than repeat it."""
@@ -169,7 +167,6 @@ def killed_before_the_delete(management: Management, lab: str) -> Disturbed:
     return disturbed(management, lab, the_delete, kill, node="broken")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(killed_before_the_delete)
 def test_a_delete_that_may_have_been_sent_is_not_sent_again(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (3, "Failed"), played.run.message
@@ -182,7 +179,6 @@ def killed_and_the_delete_arrives_late(management: Management, lab: str) -> Dist
     return disturbed(management, lab, the_delete, kill_and_arrive_late, node="broken")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(killed_and_the_delete_arrives_late)
 def test_machine_delete_is_not_repeated_if_the_request_arrives_after_the_sending_pod_was_killed(
     played: Disturbed,
@@ -196,7 +192,6 @@ def evicted_after_the_delete(management: Management, lab: str) -> Disturbed:
     return disturbed(management, lab, the_delete, evict, after=True, node="broken")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(evicted_after_the_delete)
 def test_delete_with_a_lost_response_is_confirmed_from_the_machine_state(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
@@ -208,7 +203,6 @@ def controller_restarted_before_the_delete(management: Management, lab: str) -> 
     return disturbed(management, lab, the_delete, restart_controller, node="broken")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(controller_restarted_before_the_delete)
 def test_argo_controller_restart_does_not_repeat_a_remediation_action(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
@@ -232,7 +226,6 @@ def recreated_before_the_delete(management: Management, lab: str) -> Disturbed:
     return disturbed(management, lab, the_delete, recreate, node="broken")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(recreated_before_the_delete)
 def test_delayed_delete_request_does_not_delete_a_new_machine_with_the_same_name(played: Disturbed) -> None:
     assert played.deletes[0] == 409, "the API server compared the UID"
@@ -266,7 +259,6 @@ def lease_stolen(management: Management, lab: str) -> Disturbed:
     return disturbed(management, lab, intent_of("reboot"), steal_lease, *SHORT)
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(lease_deleted)
 def test_run_stops_remediating_when_its_lease_is_deleted(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (4, "Failed"), played.run.message
@@ -274,7 +266,6 @@ def test_run_stops_remediating_when_its_lease_is_deleted(played: Disturbed) -> N
     assert played.reboots == {}
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(lease_stolen)
 def test_run_stops_remediating_when_its_lease_is_stolen(played: Disturbed) -> None:
     assert (played.run.exit, played.run.phase) == (4, "Failed"), played.run.message
@@ -297,7 +288,6 @@ def two_installations(management: Management, lab: str) -> tuple[Played, str]:
         return Played(run, stuck, seen), word
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(two_installations)
 def test_second_installation_does_not_take_over_the_lease_or_remediate(played: tuple[Played, str]) -> None:
     first, word = played
@@ -328,7 +318,6 @@ def zombie(management: Management, lab: str, *, forgotten: bool = False) -> tupl
     return word, done, play(management, lab, node="hung")
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     "reason",
     [

@@ -13,7 +13,7 @@ from tests.system.cluster.labs import labs, roll
 from tests.system.cluster.management import HOOK, Management, Object, Run, wait_for
 from tests.system.cluster.recording import is_ready
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 NAME = "strict"
 LABS = (("kubeadm", NAME),)
@@ -180,7 +180,6 @@ def hook(management: Management, value: str | None) -> None:
         management.patch("machines", machine["metadata"]["name"], {"metadata": {"annotations": {HOOK: value}}})
 
 
-@pytest.mark.deep
 def test_retrying_an_old_run_after_a_later_one_succeeded_changes_no_machine(management: Management, lab: str) -> None:
     """The first run timed out, a later run completed the next generation, and then the first one is retried."""
     hook(management, "")

@@ -138,6 +138,7 @@ def pod_deleted(management: Management, lab: str) -> tuple[Run, Recording]:
         return run.ended(420), seen
 
 
+@pytest.mark.deep
 @pytest.mark.plays.with_args(pod_deleted)
 def test_step_is_retried_and_succeeds_after_its_pod_is_deleted(played: tuple[Run, Recording]) -> None:
     run, seen = played

@@ -10,7 +10,7 @@ from tests.system.cluster.labs import labs, roll_and_submit
 from tests.system.cluster.management import Management, Run
 from tests.system.cluster.recording import Recording, is_ready, recording
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 NAME = "md-only"
 LABS = (("kubeadm", NAME),)

@@ -21,7 +21,7 @@ from tests.system.cluster.gate.storage import CHECKED, set_storage
 from tests.system.cluster.management import Management, Object, Run, wait_for
 from tests.system.cluster.storage_steps import Steps
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 TALOSCTL = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
 NO_IMAGE = {"name": "image", "container": {"image": "localhost/absent:1", "command": ["true"]}, "timeout": "45s"}
@@ -112,7 +112,6 @@ def test_drill_passes_then_names_each_broken_hook_with_which_a_run_removes_no_ma
     assert (lab.seen.grants, lab.seen.departures) == ([], [])
 
 
-@pytest.mark.deep
 def test_run_whose_trials_pass_calls_each_hook_once_without_dry_run(new_lab: NewLab) -> None:
     pods.import_images([images.talosctl_archive()])
     settings = {"tryHooks": True, "hooks": OPTED_IN, "preconditions": {"talosctl": TALOSCTL}}
@@ -126,7 +125,6 @@ def test_run_whose_trials_pass_calls_each_hook_once_without_dry_run(new_lab: New
     assert (len(lab.seen.departures), lab.log(run).count("dry_run="), "dry_run=true" in lab.log(run)) == (1, 1, False)
 
 
-@pytest.mark.deep
 def test_drill_from_the_argo_ui_notifies_and_neither_waits_for_a_run_nor_disturbs_it(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=CHECKED | {"notify": {"receiver": "webhook"}})
     set_storage(lab, "rebuilding")
@@ -156,7 +154,6 @@ def test_drill_from_the_argo_ui_notifies_and_neither_waits_for_a_run_nor_disturb
     assert (len(lab.seen.departures), run.name in lab.cli("report")) == (1, True)
 
 
-@pytest.mark.deep
 def test_pod_that_is_not_scheduled_or_not_admitted_fails_by_name(new_lab: NewLab) -> None:
     unscheduled = hook("lacks_a_claim", timeout="20s")
     hooks = {"afterMachine": [hook("privileged"), unscheduled, hook("destructive")]}
@@ -182,7 +179,6 @@ def test_pod_that_is_not_scheduled_or_not_admitted_fails_by_name(new_lab: NewLab
     assert (lab.seen.grants, lab.seen.departures) == ([], [])
 
 
-@pytest.mark.deep
 def test_run_whose_talosctl_image_is_missing_fails_by_name(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1}, settings={"preconditions": {"talosctl": TALOSCTL | {"name": "localhost/absent"}}})
     run = lab.submit()
@@ -191,7 +187,6 @@ def test_run_whose_talosctl_image_is_missing_fails_by_name(new_lab: NewLab) -> N
     assert ("talosctl sidecar" in run.message, "localhost/absent" in run.message) == (True, True)
 
 
-@pytest.mark.deep
 def test_storage_steps_are_tried_with_only_the_read_only_kubeconfig(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings={"storage": [{"kind": "rook", "disks": "wiped"}]})
     row = drill(lab, 3)["afterMachine storage-rook"]

@@ -18,7 +18,8 @@ def kill(lab: Lab, run: Run, step: str) -> None:
     lab.printed(run, rf"(?s)--- {pod}\n.*\d/\d available")
 
 
-@pytest.mark.parametrize("pool", [pytest.param(CP, marks=pytest.mark.deep), WEB])
+@pytest.mark.deep
+@pytest.mark.parametrize("pool", [CP, WEB])
 def test_rollout_completes_if_the_steps_pod_is_killed_after_a_permit_is_granted_revoked_or_used(
     new_lab: NewLab, pool: str
 ) -> None:

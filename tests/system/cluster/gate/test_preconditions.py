@@ -32,6 +32,7 @@ def copy_template(lab: Lab, source: str, name: str) -> None:
     lab.management.apply(json.dumps(found | {"metadata": {"name": name, "namespace": lab.namespace}}))
 
 
+@pytest.mark.deep
 def test_skipped_minor_version_and_missing_templates_cause_no_machine_removal(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 1}, settings=SETTINGS, triggered=True)
     runs, existing = finished_runs(lab), template_name(lab)

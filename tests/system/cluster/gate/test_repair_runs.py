@@ -12,7 +12,7 @@ from tests.system.cluster.gate import test_protection
 from tests.system.cluster.gate.lab import CP, DB, WEB, Lab, NewLab
 from tests.system.cluster.management import Object, Run, wait_for_lab
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 settings = test_protection.settings
 OWN_COMMAND = r"(?:capi-rollout|\S*python -m workflows) "
@@ -63,7 +63,6 @@ def test_new_pool_that_never_boots_is_replaced_after_its_corrected_commit(new_la
     assert lab.available(DB, 1) == len(lab.machines(DB)) == 3
 
 
-@pytest.mark.deep
 def test_three_lost_hosts_are_scaled_away_under_strict(new_lab: NewLab, settings: Object) -> None:
     more = {"protect": "strict", "soak": "10s", "parameters": {"repairAfter": "30s"}}
     lab = new_lab({CP: 1, WEB: 5}, settings=settings | more)

@@ -10,7 +10,7 @@ from tests.system.cluster.gate.lab import CP, NewLab
 from tests.system.cluster.gate.layout import KUBEADM
 from tests.system.cluster.gate.twins import Twins
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @pytest.fixture
@@ -30,7 +30,6 @@ def test_machine_that_is_off_blocks_a_gated_rollout_until_it_is_marked_and_permi
     twins.assert_agree(1, 3, 4)
 
 
-@pytest.mark.deep
 def test_gated_rollout_replaces_the_oldest_machine_for_each_permit(twins: Twins) -> None:
     twins.assert_agree(1, 2, 3)
     twins.upgrade()
@@ -42,7 +41,6 @@ def test_gated_rollout_replaces_the_oldest_machine_for_each_permit(twins: Twins)
     assert twins.real_counts() == twins.recording.counts
 
 
-@pytest.mark.deep
 def test_node_that_is_not_ready_neither_goes_first_nor_blocks_the_others(twins: Twins) -> None:
     twins.set_node(2, "False")
     twins.upgrade()
@@ -52,7 +50,6 @@ def test_node_that_is_not_ready_neither_goes_first_nor_blocks_the_others(twins: 
     twins.assert_agree(2, 3, 4)
 
 
-@pytest.mark.deep
 def test_etcd_hook_waits_for_another_hook_and_a_successor_for_a_machine_that_is_off(twins: Twins) -> None:
     """The members of the test cluster's etcd stay up, so the simulated one needs five to let one of them go."""
     twins.scale(5)
@@ -72,7 +69,6 @@ def test_etcd_hook_waits_for_another_hook_and_a_successor_for_a_machine_that_is_
     twins.assert_agree(3, 4, 5, 6)
 
 
-@pytest.mark.deep
 def test_successor_without_a_node_blocks_the_rollout(twins: Twins) -> None:
     twins.use_template_that_never_joins()
     twins.permit(1)
@@ -81,7 +77,6 @@ def test_successor_without_a_node_blocks_the_rollout(twins: Twins) -> None:
     twins.assert_agree(2, 3, 4)
 
 
-@pytest.mark.deep
 def test_controller_backs_off_after_rejected_deletes(twins: Twins) -> None:
     """The delays double, so the count hardly depends on timing. A retry every few seconds would exceed it."""
     lab = twins.lab

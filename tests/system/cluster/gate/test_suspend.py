@@ -5,7 +5,7 @@ import pytest
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.lab import CP, WEB, NewLab
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 def test_no_further_machine_is_removed_after_argo_suspend_and_the_suspended_run_can_be_stopped(new_lab: NewLab) -> None:
@@ -29,7 +29,6 @@ def test_no_further_machine_is_removed_after_argo_suspend_and_the_suspended_run_
     assert lab.available(WEB, 1) == 2
 
 
-@pytest.mark.deep
 def test_suspend_revokes_an_unused_permit_until_resume(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1})
     with permits_unused(lab):

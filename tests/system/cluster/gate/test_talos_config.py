@@ -10,7 +10,7 @@ from guards.talos.talosctl import SWITCH
 from tests.system.cluster.gate.lab import CP, ENDED, Lab, NewLab
 from tests.system.cluster.management import Run, wait_for
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 PLANTED = "hunter2-planted"
 CAUSE = "strategicPatches[0]: unknown key machine.instal;"

@@ -9,7 +9,7 @@ from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab
 from tests.system.cluster.gate.test_kubeadm_rollouts import finished_runs, triggered_runs
 from tests.system.cluster.management import Object, Run
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 REPAIR_AFTER = 30
 
 
@@ -30,7 +30,7 @@ def waits(lab: Lab, run: Run, rule: str, times: int = 1) -> None:
     assert f"-waits-for-{rule}" in lab.graph(run)
 
 
-@pytest.mark.parametrize("rule", [pytest.param("window", marks=pytest.mark.deep), "approval"])
+@pytest.mark.parametrize("rule", ["window", "approval"])
 def test_run_that_waits_for_a_window_or_approval_still_replaces_a_dead_worker(new_lab: NewLab, rule: str) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=waiting_for(rule))
     lab.commit(1, WEB)
@@ -50,7 +50,6 @@ def test_run_that_waits_for_a_window_or_approval_still_replaces_a_dead_worker(ne
     assert len(lab.seen.departures) == 1
 
 
-@pytest.mark.deep
 @pytest.mark.cluster("events")
 @pytest.mark.parametrize("rule", ["window", "approval"])
 def test_waiting_run_ends_as_superseded_when_a_control_plane_commit_triggers_a_new_run(
@@ -72,7 +71,6 @@ def test_waiting_run_ends_as_superseded_when_a_control_plane_commit_triggers_a_n
     assert {each.pool for each in lab.seen.departures} <= {CP}
 
 
-@pytest.mark.deep
 def test_resuming_a_manually_suspended_run_does_not_count_as_approval(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings=waiting_for("approval"))
     lab.commit(1, WEB)
